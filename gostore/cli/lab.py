@@ -90,7 +90,7 @@ def lab_run(name: str, folder: str | None) -> None:
     "--jobs",
     default=0,
     type=click.IntRange(0, 256),
-    help="Processes; 0: one a processor.",
+    help="Processes; 0: one a processor, and for a single submission as many as are free.",
 )
 @click.option("--csv", "table", type=FILE, help="Write a table of all points.")
 @click.option("--gradescope", type=FILE, help="Write Gradescope's results.json.")

@@ -7,7 +7,6 @@ what it does all seeds are run again, and the tally shows both.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
@@ -21,6 +20,7 @@ from gostore.experiments.revision import code, commit
 from gostore.experiments.row_file import Row, read_rows
 from gostore.experiments.rows import run_missing
 from gostore.experiments.simulation import Run, run_seed
+from gostore.system.processes import processors
 
 FIELDS: Final = ("seed", "commit", "code", "nodes", "seconds", "faults", "violations")
 """Those that this module reads from each line of a tally."""
@@ -104,7 +104,7 @@ def soak(
         raise BadRequest(f"jobs = {jobs}: allowed are 0 (one for each processor) and more")
     run = run_one if hashed or file is not None else partial(run_one, hashed=False)
     return run_missing(
-        run, list(dict.fromkeys(seeds)), plan, jobs or os.cpu_count() or 1,
+        run, list(dict.fromkeys(seeds)), plan, jobs or processors(),
         known=_known(file, plan), file=file, progress=progress,
     )  # fmt: skip
 

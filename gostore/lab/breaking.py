@@ -127,6 +127,7 @@ class Game:
 
     def _play(self, source: str | Submission, steps: Sequence[PlannedStep]) -> tuple[Wrong | None, Any]:
         subject = ProtocolSubject(needed(source, self.lab.class_name))
+        subject.shown = True
         try:
             with quiet(), subject.simulate(self.nodes, SEED) as cluster:
                 try:

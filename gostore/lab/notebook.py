@@ -82,7 +82,7 @@ class OpenLab:
         source = self._source(cls)
         line = StatusLine()
         try:
-            found = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line))
+            found = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line), jobs=0)
         finally:
             line.clear()
         remarks, wanted = [*found.remarks], self.lab.class_name
@@ -130,6 +130,7 @@ class OpenLab:
         a check without a run.
         """
         subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol", trusted=here)
+        subject.shown = True
         try:
             with quiet():
                 wrong, _ = run_check(self._check(check), subject, seed)

@@ -23,6 +23,7 @@ from gostore.lab.mistakes import equal_solution
 from gostore.lab.results import CheckResult, Grade
 from gostore.lab.submissions import needed, read_submission
 from gostore.system.pool import Lost, Pool
+from gostore.system.processes import processors
 
 _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
@@ -42,12 +43,12 @@ class Row:
 
 def grade_file(
     lab: Lab, file: Path, seed: int, seeds: int | None, own: int | None = None,
-    told: Callable[[CheckResult], None] | None = None,
+    told: Callable[[CheckResult], None] | None = None, jobs: int = 1,
 ) -> Row:  # fmt: skip
-    """A file that cannot be read, or breaks the grader, is a row like others. ``own``, ``told``: see :func:`grade`."""
+    """A file that cannot be read, or breaks the grader, is a row like others. The arguments: see :func:`grade`."""
     try:
         submission = read_submission(file)
-        found = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told)
+        found = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told, jobs=jobs)
         if file != lab.reference and (name := equal_solution(lab, submission)):
             found = replace(found, remarks=(*found.remarks, f"the class is that of the lab's own {name}.py"))
         return Row(str(file), found, found.reason)
@@ -73,7 +74,7 @@ def grade_files(
     if jobs == 1 or len(files) == 1:
         rows = []
         for file, numbers in zip(files, first, strict=True):
-            rows.append(grade_file(lab, file, *numbers, told if len(files) == 1 else None))
+            rows.append(grade_file(lab, file, *numbers, told if len(files) == 1 else None, jobs))
             done(rows[-1])
         return rows
     found: dict[int, Row] = {}
@@ -86,7 +87,7 @@ def grade_files(
 
     grading = partial(_grading, str(lab.folder), lab.kind, files, first)
     # A submission whose process died gets another try, alone: another one may have used up the memory.
-    for workers in (jobs or os.cpu_count() or 1, 1):
+    for workers in (jobs or processors(), 1):
         with Pool(grading, [number for number in range(len(files)) if number not in found], workers) as pool:
             try:
                 collect(pool)

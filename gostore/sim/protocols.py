@@ -98,6 +98,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._asked: dict[int, Asked] = {}
         self._last_request = 0
         self._attributes = Attributes(self.events.attributes)
+        self.shown = True
+        """Whether a picture may be made of this run. If not, the attributes after each callback are not noted."""
         self._notes: list[tuple[str, Remembered]] = []
         self._noting = nodes <= NOTED_NODES_MAX
         """Whether the run is short enough for a recording."""
@@ -406,11 +408,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def after_callback(self, node: str, app: Any, seq: int) -> bool:
         """``seq``: of the node's latest event. Returns whether to call it after the next callback, too."""
-        if not self._attributes.full:
+        if noting := self.shown and not self._attributes.full:
             self._attributes.note(node, app, self.sim.now, seq)
         if self._watchers:
             self._look_on()
-        return bool(self._watchers) or not self._attributes.full
+        return noting or bool(self._watchers)
 
     def _look_on(self) -> None:
         apps = self.running_apps()

@@ -8,6 +8,9 @@ from typing import Final
 
 LENGTH: Final = struct.Struct("<I")
 
+_AHEAD_BYTES: Final = 1 << 12
+"""What :func:`receive_only` asks for at first. Most messages are shorter."""
+
 
 def send(write: Callable[[memoryview], int | None], data: bytes) -> None:
     """``write`` takes a part of what it is given, and returns how much: that of a file, ``send`` of a socket."""
@@ -21,10 +24,29 @@ def receive(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> byte
 
     Raises ``EOFError`` at the end, and ``ValueError`` for a message that is longer than allowed.
     """
-    size = LENGTH.unpack(_exactly(read, LENGTH.size))[0]
+    return _rest(read, _exactly(read, LENGTH.size), size_bytes_max)
+
+
+def receive_only(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> bytes:
+    """The same where both sides take turns, so that no second message follows: a short one takes a single ``read``.
+
+    Raises ``ValueError``, too, if more has arrived than the message.
+    """
+    begun = read(_AHEAD_BYTES)
+    if len(begun) < LENGTH.size:
+        begun += _exactly(read, LENGTH.size - len(begun))
+    return _rest(read, begun, size_bytes_max)
+
+
+def _rest(read: Callable[[int], bytes], begun: bytes, size_bytes_max: int) -> bytes:
+    """The message that begins with these bytes, which include its length."""
+    (size,) = LENGTH.unpack_from(begun)
     if size > size_bytes_max:
         raise ValueError(f"a message of {size:,} bytes; at most {size_bytes_max:,} are read")
-    return _exactly(read, size)
+    data = begun[LENGTH.size :]
+    if len(data) > size:
+        raise ValueError(f"a message of {size:,} bytes, and {len(data) - size:,} more after it")
+    return data if len(data) == size else data + _exactly(read, size - len(data))
 
 
 def _exactly(read: Callable[[int], bytes], size: int) -> bytes:

@@ -196,14 +196,24 @@ class Pool(Generic[Job, Result]):
         while not self._known:
             if not self._running:
                 raise StopIteration
-            found = self._found.get()
-            if found is None:
-                self._running -= 1
-            elif isinstance(found, BaseException):
-                raise found
-            else:
-                self._known.extend(found)
+            self._take()
         return self._known.popleft()
+
+    def finished(self) -> list[tuple[Job, Result | Lost]]:
+        """What the iterator would give without waiting."""
+        while not self._found.empty():
+            self._take()
+        return [self._known.popleft() for _ in range(len(self._known))]
+
+    def _take(self) -> None:
+        """Wait for the next report of a thread."""
+        found = self._found.get()
+        if found is None:
+            self._running -= 1
+        elif isinstance(found, BaseException):
+            raise found
+        else:
+            self._known.extend(found)
 
     def begin_no_more(self) -> None:
         """The iterator ends with the jobs that have begun."""

@@ -34,6 +34,9 @@ PRINTED_MAX: Final = 200
 MODEL: Final = "requests"
 """The model of a protocol cluster's history: the meaning of its requests is not known yet."""
 
+_ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
+"""Values that cannot change, and need no copy."""
+
 _log = logging.getLogger("gostore.protocol")
 
 
@@ -301,6 +304,10 @@ def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[s
 
 def _copied(value: Any) -> Any:
     """A copy for the history, as the client may change its arguments and results."""
+    if type(value) in _ATOMS:
+        return value
+    if type(value) is list and _ATOMS.issuperset(map(type, value)):
+        return value.copy()
     try:
         return copy.deepcopy(value)
     except Exception:  # it cannot be sent either, and is refused with a reason

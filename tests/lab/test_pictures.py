@@ -8,13 +8,11 @@ from typing import Any
 
 import pytest
 
-from gostore.core.slots import PolicySource
 from gostore.lab.checks import Wrong
 from gostore.lab.grader import grade
 from gostore.lab.labs import Lab, find_labs, labs_folder
 from gostore.lab.notebook import OpenLab
 from gostore.lab.proof import Mistake, mistakes_of
-from gostore.lab.subject import ClassSubject, ProtocolSubject, subject_of
 from gostore.trace import Causality
 from gostore.viz.spacetime import SpaceTime
 from gostore.viz.violation import events_of
@@ -26,13 +24,6 @@ SEEDS = (1, 1001, 2001, 3001, 4001)
 OF_THIS_COMMIT = SEEDS[seeds.of_this_commit(1)[0] % len(SEEDS)]
 """One of them; ``ALL_SEEDS=1`` tries each."""
 SEEDS_MAX = 500
-
-
-class Trusted(OpenLab):
-    """The lab's own classes need no process."""
-
-    def _subject(self, source: PolicySource) -> ClassSubject | ProtocolSubject:
-        return subject_of(source, protocol=True, trusted=True)
 
 
 def missing(cluster: Any, wrong: Wrong, diagram: SpaceTime) -> list[str]:
@@ -94,8 +85,7 @@ def check_picture(lab: Lab, mistake: Mistake, seed: int) -> None:
         if result.message:
             break
     assert result.message
-    opened = Trusted(lab)
-    wrong, cluster, _ = opened._run(source, mistake.check, result.seed)
+    wrong, cluster, _ = OpenLab(lab)._run(source, mistake.check, result.seed)
     assert wrong is not None
     diagram = cluster.explain(wrong.text, wrong.time_s, about=wrong.about)
     assert diagram.title == result.message

@@ -10,7 +10,6 @@ import contextlib
 import inspect
 import itertools
 import math
-import os
 import re
 import warnings
 from collections import Counter
@@ -33,6 +32,7 @@ from gostore.experiments.sweeps.runs import NODE_FAILURES
 from gostore.experiments.sweeps.sources import source_of
 from gostore.install import how_to_install
 from gostore.system.pool import Lost, Pool
+from gostore.system.processes import processors
 from gostore.usercode.identity import FORMER_DIGITS, Source
 from gostore.usercode.modules import is_own
 from gostore.usercode.parcel import Parcel, packed, pickled
@@ -401,14 +401,8 @@ def _outcomes(
 
         yield from run_elsewhere(client, parcel, jobs, timeout_s)
     else:
-        with Pool(partial(computing, parcel), jobs, processes or _processors(), timeout_s) as pool:
+        with Pool(partial(computing, parcel), jobs, processes or processors(), timeout_s) as pool:
             yield from pool
-
-
-def _processors() -> int:
-    """Those that this process may use: a container or a batch system may allow fewer than there are."""
-    allowed = getattr(os, "sched_getaffinity", None)
-    return len(allowed(0)) if allowed is not None else os.cpu_count() or 1
 
 
 def _version() -> str:
