@@ -92,7 +92,7 @@ class Ahead:
 
     def _start(self, present: Check, seed: int) -> None:
         """Let others begin with what comes last. The grader is about to run ``present`` with ``seed``."""
-        others = self._jobs - 1 if self._jobs else min(free_processors(), OTHERS_MAX)
+        others = min(self._jobs - 1 if self._jobs else free_processors(), OTHERS_MAX)
         if others < 1:
             return
         later = self._checks[self._checks.index(present) + 1 :] if seed == self._seeds.start else ()
