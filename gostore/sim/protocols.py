@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import weakref
 from collections.abc import Callable, Hashable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
 from typing import Any, Final, cast
@@ -68,9 +69,10 @@ class _Runner(SimRunner):
     def __init__(self, bounds: Bounds, world: World, **limits: Any) -> None:
         super().__init__(world, **limits)
         self._bounds = bounds
+        self.around: Callable[[], AbstractContextManager[None]] = nullcontext
 
     def _drive(self, *args: Any) -> None:
-        with self._bounds.applied():
+        with self.around(), self._bounds.applied():
             super()._drive(*args)
 
 
@@ -78,6 +80,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     """A simulated cluster that runs the user's protocol. :func:`gostore.sim.simulate` creates it."""
 
     faults: ProtocolFaults
+    _sim_runner: _Runner
     heard = frozenset({"deliver", "node_failed", "note"})
 
     def __init__(
@@ -123,6 +126,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def wire_of(self, place: Place, node: SimNode) -> NodeWire:
         """What runs on a machine that has been started."""
         return NodeWire(self, place, node)
+
+    def step_within(self, context: Callable[[], AbstractContextManager[None]]) -> None:
+        """Enter ``context()`` whenever the world steps. No thread or process starts meanwhile."""
+        self._sim_runner.around = context
 
     def _add_place(self, name: str, program: Runnable) -> Place:
         place = self._places[name] = Place(name, program)
