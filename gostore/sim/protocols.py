@@ -101,8 +101,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._asked: dict[int, Asked] = {}
         self._last_request = 0
         self._attributes = Attributes(self.events.attributes)
-        self.shown = True
-        """Whether a picture may be made of this run. If not, the attributes after each callback are not noted."""
+        self._shown = True
+        """Whether this run may be shown or repeated: see :meth:`forgo_notes`."""
+        self.misses_notes = False
+        """Whether its recording was asked for all the same."""
         self._notes: list[tuple[str, Remembered]] = []
         self._noting = nodes <= NOTED_NODES_MAX
         """Whether the run is short enough for a recording."""
@@ -315,6 +317,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         scheduler = self.sim.scheduler
         return Noted(place.program, notes, lambda: scheduler.now)
 
+    def forgo_notes(self) -> None:
+        """Note nothing for a recording, and no attributes for pictures. The run is the same, and faster."""
+        self._shown = False
+        self._stop_noting()
+
     def _limit_notes(self) -> None:
         if self.sim.scheduler.count >= NOTED_MAX:
             self._stop_noting()
@@ -330,6 +337,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
         Raises :class:`NotSupported` for a long run.
         """
+        if not self._shown:
+            self.misses_notes = True
+            raise NotSupported("this simulation takes no notes: repeat it without forgo_notes()")
         if not self._noting:
             raise NotSupported(
                 f"a simulation is recorded up to {NOTED_NODES_MAX} nodes and {NOTED_MAX:,} callbacks, and this one has "
@@ -415,7 +425,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def after_callback(self, node: str, app: Any, seq: int) -> bool:
         """``seq``: of the node's latest event. Returns whether to call it after the next callback, too."""
-        if noting := self.shown and not self._attributes.full:
+        if noting := self._shown and not self._attributes.full:
             self._attributes.note(node, app, self.sim.now, seq)
         if self._watchers:
             self._look_on()
