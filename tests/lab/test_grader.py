@@ -6,7 +6,6 @@ import itertools
 import json
 from contextlib import closing
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -20,6 +19,7 @@ from gostore.lab.checks import Check, Draws
 from gostore.lab.grader import run_checks
 from gostore.lab.mistakes import mistakes_of
 from gostore.lab.results import ON_A_COMPUTER
+from gostore.lab.subject import Subject
 
 LABS = Path(__file__).parents[2] / "labs"
 
@@ -318,9 +318,7 @@ def test_a_student_s_own_seeds_cost_one_point_at_most(shared: tuple[bool, ...]) 
         return Check(f"check {number}", 3, "", run, given=number == 2)
 
     checks = [lucky(number) for number in range(3)]
-    subject: Any = SimpleNamespace(
-        begin=lambda: None, limit=lambda: None, advice=str, trouble=lambda: None, silence=lambda: None, clusters=[]
-    )
+    subject = Subject(PolicySource("Unused", ""))
     with_luck = sum(result.points for result in run_checks(checks, subject, range(1, 6)))
     points = {
         sum(result.points for result in run_checks(checks, subject, range(1, 6), own=own)) for own in range(128, 136)
