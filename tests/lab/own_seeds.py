@@ -23,8 +23,8 @@ from gostore.lab.submissions import needed
 MISTAKES = 10
 
 
-def points_of(lab: Lab, source: object, secrets: int) -> Counter[int]:
-    """How often a submission gets how many points."""
+def points_of(lab: Lab, source: object, secrets: range) -> Counter[int]:
+    """How often a submission gets how many points with the secrets of these numbers."""
     subject = subject_of(needed(source, lab.class_name), protocol=lab.kind == "protocol", trusted=True)
     with quiet():
         try:
@@ -33,7 +33,8 @@ def points_of(lab: Lab, source: object, secrets: int) -> Counter[int]:
             points = sum(result.points for result in shared)
             passed = [check for check, result in zip(lab.checks, shared, strict=True) if result.points]
             found: Counter[int] = Counter()
-            for number in range(secrets):
+            for number in secrets:
+                subject.charge(-subject.spent_s)  # each secret stands for a grading with a time limit of its own
                 own = seed_of(b"secret number %d" % number, "a student", lab.name)
                 lost = [result.points_max - result.points for result in on_own_seeds(passed, subject, own, lab.seeds)]
                 found[points - sum(lost)] += 1
@@ -48,11 +49,11 @@ def main(name: str, wrong: int = 50, right: int = 1000) -> int:
     most = sum(check.points for check in lab.checks)
     bad = 0
     for mistake in mistakes_of(lab)[:MISTAKES] if wrong else ():
-        found = points_of(lab, mistake.applied_to(solutions["reference"][0].text), wrong)
+        found = points_of(lab, mistake.applied_to(solutions["reference"][0].text), range(wrong))
         bad += max(found) - min(found) > 1
         print(f"{lab.name}: {mistake.name}: {dict(found)}", flush=True)
     for solution, source in solutions.items() if right else ():
-        found = points_of(lab, source, right)
+        found = points_of(lab, source, range(right))
         bad += set(found) != {most}
         print(f"{lab.name}: {solution}: {dict(found)} of {most}", flush=True)
     return bad
