@@ -61,10 +61,7 @@ class _Members:
     """comm's resolver; it is needed before membership, which needs comm, exists."""
 
     def __init__(self) -> None:
-        self.cls: ClsService | None = None
-
-    def address(self, name: str) -> Address | None:
-        return self.cls.address(name) if self.cls is not None else None
+        self.address: Callable[[str], Address | None] = lambda name: None
 
 
 def _raft_tunables(config: NodeConfig) -> RaftTunables:
@@ -130,9 +127,10 @@ class Node(Stoppable):
         )
         self.groups = Groups(env, self.endpoint, self.wal, Paced(tunables, self.endpoint.pace))
         policy = config.policies.get("placement")
-        self.cls = members.cls = ClsService(
+        self.cls = ClsService(
             env, self.endpoint, self.wal, self.groups, config, PolicySource.from_wire(policy) if policy else None
         )
+        members.address = self.cls.address
         self.cls.drains.append(self._give_away)
         self.cls.on_left = self._on_left
         self.db = DbService(env, self.endpoint, self.cls, self.wal, self.groups, config, saved)

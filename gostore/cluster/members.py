@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import lru_cache
 from typing import Any, Final
 
 from gostore.core.address import Address
@@ -79,6 +80,8 @@ LIVE: Final[tuple[NodeState, ...]] = (
 WAITING: Final[tuple[NodeState, ...]] = (NodeState.JOINING, NodeState.CONNECTING)
 
 
+REPLICAS_CACHED_MAX: Final = 4096
+
 MARKED: Final = "#"
 """The mark of a data directory begins with it, and no node's name contains it."""
 
@@ -93,6 +96,7 @@ def replica_of(node: str, disk: str) -> str:
     return node + disk if disk.startswith(MARKED) else node
 
 
+@lru_cache(maxsize=REPLICAS_CACHED_MAX)
 def node_of(replica: str) -> str:
     """The node at which a replica is, or was."""
     return replica.partition(MARKED)[0]

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from typing import Any, Final
+from contextvars import copy_context
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import calls
 from gostore.comm.calls import Callee, CallLimits, OutCall
 from gostore.comm.directory import Directory
 from gostore.comm.dispatch import Answer, Dispatcher, Job, error_answer
 from gostore.comm.outbox import Outbox
-from gostore.comm.peers import Peer
+from gostore.comm.peers import NOWHERE, Peer
 from gostore.comm.requests import Requests
 from gostore.comm.service import Call
 from gostore.comm.wire import HELLO_ACK, POKE, REFUSED, REQUEST, UNSEEN, WORKING, Frame, Identity, Origin, Packet
-from gostore.core.address import Address
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Unavailable
 from gostore.core.events import EventId
 from gostore.env import Env
+
+if TYPE_CHECKING:
+    from gostore.comm.endpoint import Endpoint
 
 # A request may be redirected this often; then it ends, so that nodes cannot toss it for ever.
 REDIRECTS_MAX: Final = 4
@@ -56,7 +58,7 @@ class Answers:
         requests: Requests,
         dispatcher: Dispatcher,
         cast_timeout_s: float,
-        make_call: Callable[[Job], Call],
+        endpoint: Endpoint,
     ) -> None:
         self.callee = Callee(limits)
         self._name = env.name
@@ -67,7 +69,8 @@ class Answers:
         self._dispatcher = dispatcher
         self._cast_timeout_s = cast_timeout_s
         self._loop = asyncio.get_running_loop()
-        dispatcher.bind(make_call, self._finish, self._redirect, self._room)
+        self._endpoint = endpoint
+        dispatcher.bind(endpoint, self._finish, self._redirect, self._room)
 
     def on_hello(self, peer: Peer, frame: Frame) -> None:
         number = self.callee.hello(peer.name, peer.incarnation)
@@ -80,10 +83,16 @@ class Answers:
         if session is None or packet.incarnation != self._incarnation or packet.session != session.number:
             self._refuse(peer, packet, frame)
             return
-        if self._outbox.founding != peer.founding and self._is_foreign(peer, frame):
+        if peer.founding and peer.founding != self._outbox.founding and self._is_foreign(peer, frame):
             self._outbox.count("foreign")
             return
-        self._dispatcher.start(Job(frame, self._sender(peer, 0), None, self._loop.time() + self._cast_timeout_s, cause))
+        deadline_s = self._loop.time() + self._cast_timeout_s
+        function = self._dispatcher.at_once.get(frame.route)
+        if function is None:
+            self._dispatcher.start(Job(frame, self._sender(peer, 0), None, deadline_s, cause))
+        else:
+            call = Call(peer.name, peer.address or NOWHERE, bytes(frame.data), deadline_s, self._endpoint, frame.epoch)
+            copy_context().run(self._dispatcher.run_cast, function, frame, call)
 
     def on_request(self, peer: Peer, packet: Packet, frame: Frame, cause: EventId | None) -> None:
         """Raises :class:`ProtocolError` when the origin cannot be read."""
@@ -92,7 +101,7 @@ class Answers:
             self._refuse(peer, packet, frame)
             return
         origin = Origin.parse(frame.origin) if frame.origin else self._sender(peer, frame.id)
-        if self._is_foreign(peer, frame):
+        if peer.founding and self._is_foreign(peer, frame):
             self._outbox.count("foreign")
             message = f"{self._name} belongs to another cluster that was founded under the same name"
             self._send_answer(origin, error_answer(Unavailable(message)))
@@ -129,7 +138,7 @@ class Answers:
         self._send_answer(origin, error_answer(error))
 
     def _sender(self, peer: Peer, request_id: int) -> Origin:
-        return Origin(peer.name, peer.incarnation, peer.address or Address("", 0, 0), request_id)
+        return Origin(peer.name, peer.incarnation, peer.address or NOWHERE, request_id)
 
     def _refuse(self, peer: Peer, packet: Packet, frame: Frame) -> None:
         self._outbox.count("refused")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Protocol
 
 from gostore.comm.peers import Peer, PeerTable
@@ -14,7 +14,7 @@ from gostore.core.errors import Unavailable, Unreachable
 class Resolver(Protocol):
     """Who knows the members' addresses."""
 
-    def address(self, name: str) -> Address | None: ...
+    def address(self, name: str, /) -> Address | None: ...
 
 
 class Directory:
@@ -38,6 +38,7 @@ class Directory:
         self._resolver = resolver
         self._peers_max = peers_max
         self._peers = PeerTable(peers_max)
+        self.others: Mapping[str, Peer] = self._peers.by_name
         self._reborn = reborn
         self._dismissed = dismissed
 
@@ -86,19 +87,24 @@ class Directory:
         if peer.dialect is None or packet.dialect < peer.dialect:
             peer.dialect = packet.dialect
         address = packet.sender.address
-        if not address.host:  # it listens on all its interfaces and does not know by which name we reach it
-            # Its packets may come from another port than it knows of, which a router has given them.
-            known = peer.address.udp_port if peer.address is not None and peer.address.host == host else 0
-            address = Address(host, address.tcp_port, port or known or address.udp_port)
-        if address is not peer.address and address != peer.address:
+        if address.host:
+            peer.address = address
+            return
+        # It listens on all its interfaces and does not know by which name we reach it. Its packets may come from
+        # another port than it knows of, which a router has given them.
+        known = peer.address.udp_port if peer.address is not None and peer.address.host == host else 0
+        address = Address(host, address.tcp_port, port or known or address.udp_port)
+        if address != peer.address:
             peer.address = address
 
     def address_of(self, peer: Peer) -> Address | None:
         """Where to send."""
         known = self._resolver.address(peer.name) if peer.name else None
-        if known is not peer.resolved and known is not None and known != peer.resolved:
-            # The members' list has changed. (Had the peer moved and told us so first, the list is still the old one.)
-            peer.resolved = peer.address = known
+        if known is not peer.resolved and known is not None:
+            # The members' list may have changed. (Had the peer moved and told us so first, it is still the old one.)
+            if known != peer.resolved:
+                peer.address = known
+            peer.resolved = known
         return peer.address
 
     def forget(self, name: str) -> Peer | None:

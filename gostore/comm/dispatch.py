@@ -6,14 +6,13 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextvars import copy_context
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import wire
 from gostore.comm.calls import Session
 from gostore.comm.service import Call, Function, Redirect, Reply, current_call, functions_of
-from gostore.comm.wire import ERROR, RESPONSE, Frame, Origin, ProtocolError
+from gostore.comm.wire import ERROR, RESPONSE, Frame, Origin
 from gostore.core.errors import (
-    BadRequest,
     GoStoreError,
     InternalError,
     PolicyError,
@@ -25,6 +24,9 @@ from gostore.core.errors import (
 from gostore.core.events import EventId, current_cause
 from gostore.core.pace import Pace
 from gostore.env import Env
+
+if TYPE_CHECKING:
+    from gostore.comm.endpoint import Endpoint
 
 # Requests of one service that run at a time, and that wait for it; more are answered as unavailable. Running handlers
 # may wait for calls to other nodes, so the first bound must be generous. Functions that never wait are not counted.
@@ -98,6 +100,8 @@ class Dispatcher:
         self._large_size_bytes = large_size_bytes
         self._runtimes: dict[str, Runtime] = {}
         self._routes: dict[bytes, tuple[Runtime, Function]] = {}
+        self.at_once: dict[bytes, Function] = {}
+        """Route -> function that never waits."""
         self.casts_failed = 0
         self._failures: dict[str, int] = {}
         self._finished: asyncio.Event | None = None
@@ -105,14 +109,14 @@ class Dispatcher:
 
     def bind(
         self,
-        make_call: Callable[[Job], Call],
+        endpoint: Endpoint,
         finish: Callable[[Job, Answer], None],
         redirect: Callable[[Job, str], None],
         room: Callable[[Job], Awaitable[None]],
     ) -> None:
         """``finish`` sends an answer and ``redirect`` forwards a request; ``room`` waits until a large one can go."""
         self._loop = asyncio.get_running_loop()
-        self._make_call = make_call
+        self._endpoint = endpoint
         self._finish = finish
         self._redirect = redirect
         self._room = room
@@ -134,6 +138,8 @@ class Dispatcher:
         runtime = self._runtimes[name] = Runtime(name, functions)
         for function in functions.values():
             self._routes[function.name.encode()] = (runtime, function)
+            if not function.waits:
+                self.at_once[function.name.encode()] = function
 
     def start(self, job: Job) -> None:
         """Run a job now or when there is room; what cannot run is answered at once."""
@@ -200,7 +206,7 @@ class Dispatcher:
                 return
             answer: Answer | None
             try:
-                result = await job.function.run(call, *self._arguments(job))
+                result = await job.function.run(call, *job.function.arguments(job.frame.body))
                 answer = self._answer(job, result) if job.session is not None else None
             except Exception as error:
                 answer = self._failed(job, error)
@@ -227,7 +233,7 @@ class Dispatcher:
             return
         answer: Answer | None
         try:
-            result = job.function.run(call, *self._arguments(job))
+            result = job.function.run(call, *job.function.arguments(job.frame.body))
             answer = self._answer(job, result) if job.session is not None else None
         except Exception as error:  # every error of a service is sent to its caller
             answer = self._failed(job, error)
@@ -236,6 +242,18 @@ class Dispatcher:
         if answer is not None:
             self._finish(job, answer)
 
+    def run_cast(self, function: Function, frame: Frame, call: Call) -> None:
+        """The same for a cast, which needs no job unless it fails. Call it in a context of its own."""
+        current_call.set(call)
+        try:
+            function.run(call, *function.arguments(frame.body))
+        except Exception as error:  # every error of a service is reported
+            job = Job(frame, Origin(call.source, 0, call.source_address, 0), None, call.deadline_s, None)
+            job.function = function
+            self._failed(job, error)
+        finally:
+            call.finished = True
+
     def _enter(self, job: Job) -> Call | None:
         """What the handler gets; None when it is too late to begin."""
         if self._loop.time() >= job.deadline_s:
@@ -243,7 +261,8 @@ class Dispatcher:
             return None
         if job.cause is not None:
             current_cause.set(job.cause)
-        call = self._make_call(job)
+        origin, frame = job.origin, job.frame
+        call = Call(origin.name, origin.address, bytes(frame.data), job.deadline_s, self._endpoint, frame.epoch)
         current_call.set(call)
         return call
 
@@ -277,14 +296,6 @@ class Dispatcher:
         count = self._failures[function] = self._failures.get(function, 0) + 1
         if not count & (count - 1):
             self._env.events.publish("task_failed", task=function, error=f"{type(error).__name__}: {error}")
-
-    def _arguments(self, job: Job) -> list[Any]:
-        try:
-            arguments = wire.unpack(job.frame.body)
-        except ProtocolError:
-            raise BadRequest(f"{job.function.name}: the arguments cannot be read") from None
-        job.function.check(arguments)
-        return arguments  # type: ignore[no-any-return]
 
     def _answer(self, job: Job, result: Any) -> Answer:
         value, data = (result.value, result.data) if isinstance(result, Reply) else (result, b"")

@@ -23,14 +23,14 @@ from gostore.comm import wire
 from gostore.comm.answers import Answers
 from gostore.comm.calls import CallLimits
 from gostore.comm.directory import Directory, Resolver
-from gostore.comm.dispatch import Dispatcher, Job
+from gostore.comm.dispatch import Dispatcher
 from gostore.comm.links import Links
 from gostore.comm.outbox import RECONNECT_WAIT_S, Outbox, look_up
 from gostore.comm.packets import AES_256_GCM, CHACHA20_POLY1305, Codec, make_salt
 from gostore.comm.peers import Peer
 from gostore.comm.receiver import Receiver
 from gostore.comm.requests import Requests
-from gostore.comm.service import Call, Reply, current_call
+from gostore.comm.service import Reply, current_call
 from gostore.comm.transport import Datagrams, Stream
 from gostore.comm.wire import (
     BACK,
@@ -183,7 +183,7 @@ class Endpoint:
             self._requests,
             self._dispatcher,
             config.timeout_s,
-            self._make_call,
+            self,
         )
         self._receiver = Receiver(
             env,
@@ -306,7 +306,7 @@ class Endpoint:
 
     def statistics(self) -> dict[str, int]:
         """Counters since the start (``dropped_<reason>``, ``sent_...``) and present figures, by name."""
-        found = dict(sorted(self._outbox.statistics.items()))
+        found = self._outbox.counts.by_name()
         found["icmp_errors"] = self._datagrams.errors if self._datagrams is not None else 0
         found["casts_failed"] = self._dispatcher.casts_failed
         found.update({f"requests_{name}": count for name, count in self._dispatcher.requests.items()})
@@ -403,14 +403,11 @@ class Endpoint:
         An address can be used only after a call to it, which finds out the name of the peer. Raises :class:`BadRequest`
         for arguments that cannot be sent and :class:`TooLarge`.
         """
-        frame = Frame(CAST, 0, self._route(service, function), self._pack(service, function, args), data)
+        route = self._routes.get((service, function)) or self._route(service, function)
+        frame = Frame(CAST, 0, route, self._pack(service, function, args), data)
         if frame.size_bytes > self.config.message_size_bytes_max:
             raise TooLarge(f"{service}.{function}: {frame.size_bytes} bytes are too many for one message")
-        name = self._contacts.get(to) if isinstance(to, Address) else to
-        try:
-            peer = self._directory.find(name) if name is not None else None
-        except (Unreachable, Unavailable):
-            peer = None
+        peer = (self._directory.others.get(to) if type(to) is str else None) or self._peer_of(to)
         if peer is None or self._closed:
             self._outbox.drop(str(to), "unreachable", frame.size_bytes)
         elif peer.conversation.session:
@@ -418,6 +415,13 @@ class Endpoint:
             self._outbox.send(peer, frame)
         else:
             self._requests.cast_later(peer, frame)
+
+    def _peer_of(self, to: str | Address) -> Peer | None:
+        name = self._contacts.get(to) if isinstance(to, Address) else to
+        try:
+            return self._directory.find(name) if name is not None else None
+        except (Unreachable, Unavailable):
+            return None
 
     def hold(self) -> None:
         """Some messages follow, and then :meth:`flush`, in this turn of the loop."""
@@ -443,13 +447,11 @@ class Endpoint:
         return deadline_s
 
     def _route(self, service: str, function: str) -> bytes:
-        route = self._routes.get((service, function))
-        if route is None:
-            route = f"{service}.{function}".encode()
-            if len(route) > 255:
-                raise BadRequest(f"{service}.{function}: longer than 255 bytes")
-            if len(self._routes) < ROUTES_CACHED_MAX:
-                self._routes[service, function] = route
+        route = f"{service}.{function}".encode()
+        if len(route) > 255:
+            raise BadRequest(f"{service}.{function}: longer than 255 bytes")
+        if len(self._routes) < ROUTES_CACHED_MAX:
+            self._routes[service, function] = route
         return route
 
     def _pack(self, service: str, function: str, args: tuple[Any, ...]) -> bytes:
@@ -515,10 +517,6 @@ class Endpoint:
 
     def _refer(self, origin: Origin, error: GoStoreError) -> None:
         self._answers.refer(origin, error)
-
-    def _make_call(self, job: Job) -> Call:
-        origin = job.origin
-        return Call(origin.name, origin.address, bytes(job.frame.data), job.deadline_s, self, job.frame.epoch)
 
     # Receiving
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-from collections import defaultdict
-from collections.abc import Callable, Sequence, Sized
-from typing import Any, Final, TypeVar
+from collections.abc import Callable, Sized
+from functools import lru_cache
+from typing import Final
 
+from gostore.comm.counts import Counts
 from gostore.comm.links import DELAYED_FRAMES_MAX, Links
 from gostore.comm.packets import Codec
 from gostore.comm.peers import Peer
@@ -21,8 +22,6 @@ from gostore.core.address import Address
 from gostore.core.events import EventId
 from gostore.core.pace import Pace
 from gostore.env import Env
-
-T = TypeVar("T")
 
 # A connection that is not made in this time, or in so many delays of a busy machine, is given up.
 CONNECT_TIMEOUT_S: Final = 1.0
@@ -83,7 +82,7 @@ class Outbox:
         """Tells apart clusters that were founded under one name and secret; 0: none, or a client. A hello says it."""
         self.paused = False
         self.closed = False
-        self.statistics: defaultdict[str, int] = defaultdict(int)
+        self.counts = Counts()
 
     def open(self, transport: asyncio.DatagramTransport, datagrams: Datagrams, identity: Identity) -> None:
         self._transport, self._datagrams, self.identity = transport, datagrams, identity
@@ -96,7 +95,7 @@ class Outbox:
             self._transport.close()
 
     def count(self, what: str, amount: int = 1) -> None:
-        self.statistics[what] += amount
+        self.counts.others[what] += amount
 
     def drop(self, peer: str, reason: str, size_bytes: int, cause: EventId | None = None) -> None:
         """Count and tell what does not arrive. ``cause``: the event of its send."""
@@ -114,15 +113,15 @@ class Outbox:
         if peer.name == env.name:
             self._loop.call_soon(self._local, frame)
             return 0
-        room = peer.room[1] if peer.room is not None and peer.room[0] is peer.address else self._room(peer)
+        if peer.measured is not peer.address:
+            self._measure(peer)
         only = peer.stream.only if peer.stream is not None else self._client and self.is_remote(peer)
-        stream = stream or only or frame.size_bytes > room
+        stream = stream or only or frame.size_bytes > peer.room
         if self.paused or self.closed:
             self.drop(peer.name, "paused" if self.paused else "closed", frame.size_bytes)
             return 0
         # Counted whether or not anybody listens, so that listening changes no byte on the wire.
-        self._sent_frames += 1
-        frame.cause = self._sent_frames
+        self._sent_frames = frame.cause = self._sent_frames + 1
         if env.events.messages:
             self._publish(peer, frame, "tcp" if stream else "udp")
         if self._links.outgoing and (fault := self._links.outgoing.get(peer.name)) is not None:
@@ -143,13 +142,12 @@ class Outbox:
         """Whether it is at another host. A client then needs its stream for everything: no datagram may get through."""
         return peer.address is not None and peer.address.host not in LOOPBACK
 
-    def _room(self, peer: Peer) -> int:
-        """For frames in the largest datagram for a peer: between hosts, one that no path has to cut in pieces."""
-        here = peer.address is not None and peer.address.host in LOOPBACK
-        size_max = self._datagram_max if here else self._remote_max
-        room = size_max - peer.overhead(self.identity)
-        peer.room = (peer.address, room)
-        return room
+    def _measure(self, peer: Peer) -> None:
+        """Note what follows from a peer's address. Between hosts, no path should have to cut a datagram in pieces."""
+        address = peer.measured = peer.address
+        here = address is not None and address.host in LOOPBACK
+        peer.room = (self._datagram_max if here else self._remote_max) - peer.overhead(self.identity)
+        peer.target = (address.host, address.udp_port) if address is not None and _is_ip(address.host) else None
 
     def _id_of(self, frame: Frame) -> EventId:
         """The event of this frame's latest send."""
@@ -230,8 +228,9 @@ class Outbox:
             if len(frames) == 1:  # it has room: else it would have gone over the stream
                 self._send_datagram(peer, frames)
                 continue
-            room = self._room(peer)
-            first, size = 0, 0
+            if peer.measured is not peer.address:
+                self._measure(peer)
+            room, first, size = peer.room, 0, 0
             for index, encoded in enumerate(frames):
                 size += len(encoded)
                 if size > room:
@@ -242,45 +241,39 @@ class Outbox:
 
     def _send_datagram(self, peer: Peer, frames: list[Sized]) -> None:
         address = self._resolve(peer)
-        host = self._host(address.host) if address is not None else None
+        if peer.measured is not address:
+            self._measure(peer)
+        target = peer.target or self._target(address)
         if self._transport is None or self._transport.is_closing() or self._datagrams is None:
             reason = "closed"
-        elif address is None or host is None:
+        elif target is None:
             reason = "unresolved"
         elif self._datagrams.full:
             reason = "overflow"
         else:
-            packet = self._packet(self._codec.datagram, peer, frames, stream=False)
+            packet = self._codec.datagram(
+                self.identity, peer.encoded, peer.incarnation, peer.conversation.session, peer.next_datagram(), frames,
+                peer.link or self._link(peer), peer.dialect or 0,
+            )  # fmt: skip
             try:
-                self._transport.sendto(packet, (host, address.udp_port))
+                self._transport.sendto(packet, target)
             except ValueError:  # an address of another family than the socket's
                 reason = "unresolved"
             else:
-                self._sent("udp", len(packet), len(frames))
+                self.counts.sent_udp.add(len(packet), len(frames))
                 return
         self.drop(peer.name, reason, sum(map(len, frames)))
 
-    def _sent(self, transport: str, size: int, frames: int) -> None:
-        statistics = self.statistics
-        statistics["sent_packets_" + transport] += 1
-        statistics["sent_bytes_" + transport] += size
-        statistics["sent_frames"] += frames
+    def _link(self, peer: Peer) -> int:
+        """Number a peer that gets its first packet."""
+        self._last_link = peer.link = self._last_link + 1
+        return peer.link
 
-    def received(self, transport: str, size: int, frames: int) -> None:
-        """Count a packet that came over ``udp`` or ``tcp``."""
-        statistics = self.statistics
-        statistics["received_packets_" + transport] += 1
-        statistics["received_bytes_" + transport] += size
-        statistics["received_frames"] += frames
-
-    def _packet(self, seal: Callable[..., T], peer: Peer, parts: Sequence[Any], *, stream: bool) -> T:
-        """The next packet for a peer, made by a method of the codec."""
-        if not peer.link:
-            self._last_link += 1
-            peer.link = self._last_link
-        return seal(
-            self.identity, peer.encoded, peer.incarnation, peer.conversation.session,
-            peer.next_counter(stream=stream), parts, link=peer.link, dialect=peer.dialect or 0,
+    def _seal(self, peer: Peer, parts: list[bytes | memoryview]) -> list[bytes | memoryview]:
+        """The next packet for a peer's stream."""
+        return self._codec.seal(
+            self.identity, peer.encoded, peer.incarnation, peer.conversation.session, peer.next_on_stream(), parts,
+            link=peer.link or self._link(peer), dialect=peer.dialect or 0,
         )  # fmt: skip
 
     def _enqueue_stream(self, peer: Peer, frame: Frame) -> int:
@@ -291,9 +284,8 @@ class Outbox:
         if frame.kind == CAST and stream.queued_bytes > STREAM_QUEUE_SIZE_BYTES_MAX:
             self.drop(peer.name, "overflow", frame.size_bytes, self._id_of(frame))
             return 0
-        packet = self._packet(self._codec.seal, peer, [frame.encode(), frame.data], stream=True)
-        stream.send(packet)
-        self._sent("tcp", frame.size_bytes, 1)
+        stream.send(self._seal(peer, [frame.encode(), frame.data]))
+        self.counts.sent_tcp.add(frame.size_bytes, 1)
         return stream.serial
 
     def connect(self, peer: Peer) -> None:
@@ -315,7 +307,7 @@ class Outbox:
                 peer.stream_failed_s = self._loop.time()
 
         self._last_serial += 1
-        stream = Stream(self._last_serial, self._packet(self._codec.seal, peer, [], stream=True), closed)
+        stream = Stream(self._last_serial, self._seal(peer, []), closed)
         try:
             self._env.tasks.start(self._connect(stream, address), name=f"connect {peer.name or address}")
         except RuntimeError:  # the node is stopping
@@ -336,16 +328,18 @@ class Outbox:
             if not connected:
                 stream.abort()
 
+    def _target(self, address: Address | None) -> tuple[str, int] | None:
+        """Where datagrams go that are for a host with a name."""
+        host = None if address is None else self._host(address.host)
+        return None if address is None or host is None else (host, address.udp_port)
+
     def _host(self, host: str) -> str | None:
-        """The IP address of a host; None while a name is being looked up, or when it cannot be."""
+        """The IP address of a host name; None while it is being looked up, or when it cannot be."""
         found = self._hosts.get(host)
         if found is not None and found[1] > self._loop.time():
             return found[0]
         if len(self._hosts) >= HOSTS_CACHED_MAX:
             self._hosts.clear()
-        if _is_ip(host):
-            self._hosts[host] = (host, float("inf"))
-            return host
         known = found[0] if found is not None else None
         self._hosts[host] = (known, self._loop.time() + LOOK_UP_AGAIN_S)
         try:
@@ -369,6 +363,7 @@ async def look_up(host: str) -> str:
     return str(found[0][4][0])
 
 
+@lru_cache(maxsize=HOSTS_CACHED_MAX)
 def _is_ip(host: str) -> bool:
     try:
         ipaddress.ip_address(host)

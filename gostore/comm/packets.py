@@ -146,7 +146,6 @@ class Codec:
         session: int,
         counter: int,
         frames: Sequence[Any],
-        *,
         link: int = 0,
         dialect: int = 0,
     ) -> bytes:
@@ -218,8 +217,8 @@ class Codec:
         sender = self._identities.get(encoded) or self._identity(encoded)
         frames = parse_frames(plain, start, len(plain))
         link, counter = _NONCE.unpack(nonce)
-        packet = Packet(bytes(plain[_ADDRESS.size : at]), incarnation, session, counter, sender, frames)
-        packet.dialect, packet.link = dialect, link
+        packet = Packet(bytes(plain[_ADDRESS.size : at]), incarnation, session, counter, sender, frames, link)
+        packet.dialect = dialect
         return packet
 
     def _identity(self, encoded: bytes) -> Identity:
@@ -229,8 +228,7 @@ class Codec:
         self._identities[encoded] = identity
         return identity
 
-    @staticmethod
-    def _key(head: bytes, secret: bytes) -> Any:
+    def _key(self, head: bytes, secret: bytes) -> Any:
         """The cipher for packets that begin with ``head``, with the key of their sender."""
         return _CIPHERS[head[1]](_derive(head, secret))
 

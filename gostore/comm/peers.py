@@ -19,6 +19,8 @@ CASTS_WAITING_S_MAX: Final = 1.0
 # Links on which a peer has greeted without our name that are remembered; older ones are refused.
 GREETING_LINKS_MAX: Final = 256
 
+NOWHERE: Final = Address("", 0, 0)
+
 
 class WaitingCasts:
     """Messages to a peer that must say hello first, in order."""
@@ -65,8 +67,9 @@ class Peer:
     """
 
     __slots__ = (
-        "_counters",
+        "_datagrams",
         "_greeted",
+        "_on_streams",
         "_windows",
         "address",
         "casts",
@@ -76,6 +79,7 @@ class Peer:
         "founding",
         "incarnation",
         "link",
+        "measured",
         "name",
         "outbox",
         "resolved",
@@ -83,6 +87,7 @@ class Peer:
         "session",
         "stream",
         "stream_failed_s",
+        "target",
     )
 
     def __init__(self, name: str, address: Address | None = None, counters: tuple[int, int] = (0, 0)) -> None:
@@ -90,7 +95,9 @@ class Peer:
         self.encoded = name.encode()
         self.address = address
         self.resolved: Address | None = None  # what the resolver said last
-        self.room: tuple[Address | None, int] | None = None  # for the frames of a datagram to this address, in bytes
+        self.measured: Address | None = NOWHERE  # the address of which the next two speak
+        self.room = 0  # for the frames of a datagram, in bytes
+        self.target: tuple[str, int] | None = None  # of datagrams, if no name has to be looked up
         self.incarnation = 0
         self.founding = 0  # what its last hello said, see Outbox.founding
         self.dialect: int | None = None
@@ -101,13 +108,19 @@ class Peer:
         self.casts = WaitingCasts()
         self.stream: Stream | None = None
         self.stream_failed_s = float("-inf")
-        self._counters = list(counters)
+        self._datagrams, self._on_streams = counters
         self._windows = (ReplayWindow(), ReplayWindow())
         self._greeted: dict[tuple[int, int], int] = {}  # (link, whether by stream) -> the last counter
 
-    def next_counter(self, *, stream: bool) -> int:
-        self._counters[stream] += 1
-        return self._counters[stream] | (STREAM_BIT if stream else 0)
+    def next_datagram(self) -> int:
+        """The counter of the next datagram."""
+        self._datagrams = counter = self._datagrams + 1
+        return counter
+
+    def next_on_stream(self) -> int:
+        """The counter of the next packet on a stream."""
+        self._on_streams += 1
+        return self._on_streams | STREAM_BIT
 
     def overhead(self, sender: Identity) -> int:
         """What a packet from ``sender`` to this peer needs beside its frames, in bytes."""
@@ -116,11 +129,11 @@ class Peer:
     @property
     def counters(self) -> tuple[int, int]:
         """The last ones used, for packets and on streams."""
-        return self._counters[0], self._counters[1]
+        return self._datagrams, self._on_streams
 
     def accept(self, counter: int) -> bool:
         """Whether a packet with this counter is new."""
-        if counter & STREAM_BIT:
+        if counter >= STREAM_BIT:
             return self._windows[1].accept(counter ^ STREAM_BIT)
         return self._windows[0].accept(counter)
 

@@ -48,6 +48,7 @@ class Receiver:
         self._links = links
         self._directory = directory
         self._outbox = outbox
+        self._by_udp, self._by_tcp = outbox.counts.received_udp, outbox.counts.received_tcp
         self._deliver = deliver
         self._size_max = message_size_bytes_max + PACKET_OVERHEAD_BYTES_MAX
         self._connections_max = connections_max
@@ -135,31 +136,23 @@ class Receiver:
         try:
             packet = self._codec.open(data)
         except ProtocolError as error:
-            self._outbox.drop("", error.reason, size)
-            if error.reason == "version" and not self._warned:
-                self._warned = True
-                self._env.log.warning(
-                    "a packet from %s has wire format %d, and this release speaks %d: it is dropped, as all such will "
-                    "be; run the same release on all nodes and clients",
-                    host, data[0], VERSION,
-                )  # fmt: skip
-            if inbound is not None and error.reason in REFUSALS:
-                inbound.refuse(error.reason)
+            self._unreadable(error.reason, data, host, inbound)
             return False
-        sender = packet.sender
-        peer = self._directory.get(sender.name)
-        if peer is None or peer.incarnation != sender.incarnation:
-            peer = self._directory.meet(sender)
-        reason = self._objection(peer, packet)
+        sender, directory = packet.sender, self._directory
+        peer = directory.others.get(sender.name)
+        if peer is not None and peer.incarnation == sender.incarnation and packet.receiver == directory.me.encoded:
+            reason = "" if peer.accept(packet.counter) else "replayed"
+        else:
+            peer = directory.meet(sender)
+            reason = self._objection(peer, packet)
         if reason or peer is None:
             self._outbox.drop(sender.name, reason, size)
             return False
-        self._directory.heard(peer, packet, host, port, self._loop.time())
+        directory.heard(peer, packet, host, port, self._loop.time())
+        (self._by_udp if inbound is None else self._by_tcp).add(size, len(packet.frames))
         if inbound is not None and inbound in self._inbound:  # the connection that was silent longest stays in front
-            del self._inbound[inbound]
-            self._inbound[inbound] = None
-        self._outbox.received("udp" if inbound is None else "tcp", size, len(packet.frames))
-        faulty = bool(self._links.incoming) and sender.name in self._links.incoming
+            self._inbound[inbound] = self._inbound.pop(inbound)
+        faulty = sender.name in self._links.incoming
         for frame in packet.frames:
             if inbound is not None and frame.flags & BACK and frame.kind == HELLO:
                 self._answer_on(inbound, peer, only=bool(frame.flags & ONLY))
@@ -168,6 +161,18 @@ class Receiver:
             else:
                 self._deliver(peer, packet, frame, inbound is not None)
         return True
+
+    def _unreadable(self, reason: str, data: bytes | memoryview, host: str, inbound: Inbound | None) -> None:
+        self._outbox.drop("", reason, len(data))
+        if reason == "version" and not self._warned:
+            self._warned = True
+            self._env.log.warning(
+                "a packet from %s has wire format %d, and this release speaks %d: it is dropped, as all such will "
+                "be; run the same release on all nodes and clients",
+                host, data[0], VERSION,
+            )  # fmt: skip
+        if inbound is not None and reason in REFUSALS:
+            inbound.refuse(reason)
 
     def _answer_on(self, inbound: Inbound, peer: Peer, *, only: bool) -> None:
         """The peer wants what is for it on the connection that it has opened."""

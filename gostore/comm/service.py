@@ -24,6 +24,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
+from gostore.comm.wire import ProtocolError, unpack
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest
 
@@ -34,6 +35,8 @@ C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., Any])
 
 ROUTE_SIZE_BYTES_MAX: Final = 127
+FITTING_MAX: Final = 64
+"""Lists of types that a function remembers to fit its parameters; others are checked each time."""
 _SERVICE = "__gostore_service__"
 _REMOTE = "__gostore_remote__"
 _SCALARS: Final = (int, float, str, bytes, bool, list, dict)
@@ -101,7 +104,7 @@ class Parameter:
 class Function:
     """A remote function: its name, and its check of arguments, prepared once. ``waits``: it is a coroutine function."""
 
-    __slots__ = ("_kinds", "_required", "name", "parameters", "run", "waits")
+    __slots__ = ("_fitting", "_kinds", "_required", "name", "parameters", "run", "waits")
 
     def __init__(self, name: str, parameters: tuple[Parameter, ...], run: Callable[..., Any]) -> None:
         self.name = name
@@ -110,6 +113,20 @@ class Function:
         self.waits = inspect.iscoroutinefunction(run)
         self._kinds = tuple(parameter.kinds for parameter in parameters)
         self._required = sum(parameter.required for parameter in parameters)
+        self._fitting: set[tuple[type, ...] | None] = set()
+
+    def arguments(self, body: bytes) -> list[Any]:
+        """Those in the body of a frame. Raises :class:`BadRequest` if they do not fit."""
+        try:
+            found: list[Any] = unpack(body)
+        except ProtocolError:
+            raise BadRequest(f"{self.name}: the arguments cannot be read") from None
+        kinds = tuple(map(type, found)) if type(found) is list else None
+        if kinds not in self._fitting:
+            self.check(found)
+            if len(self._fitting) < FITTING_MAX:
+                self._fitting.add(kinds)
+        return found
 
     def check(self, arguments: Any) -> None:
         """Raises :class:`BadRequest` that names the argument."""

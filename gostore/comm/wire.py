@@ -285,7 +285,14 @@ class Packet:
     __slots__ = ("counter", "dialect", "frames", "incarnation", "link", "receiver", "sender", "session")
 
     def __init__(
-        self, receiver: bytes, incarnation: int, session: int, counter: int, sender: Identity, frames: list[Frame]
+        self,
+        receiver: bytes,
+        incarnation: int,
+        session: int,
+        counter: int,
+        sender: Identity,
+        frames: list[Frame],
+        link: int = 0,
     ) -> None:
         self.receiver = receiver
         self.incarnation = incarnation
@@ -294,7 +301,7 @@ class Packet:
         self.sender = sender
         self.frames = frames
         self.dialect = 0
-        self.link = 0
+        self.link = link
 
 
 REFUSALS: Final = ("tag", "foreign", "version")

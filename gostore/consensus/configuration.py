@@ -15,7 +15,8 @@ is truncated. A change that touches only learners decides nothing and is one ent
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import repeat
 from typing import Any, Final
 
@@ -24,11 +25,16 @@ import msgpack
 MEMBERS_MAX: Final = 64
 """Names in one configuration; every one of them is sent every entry by the leader."""
 
+UNPACKED_MAX: Final = 256
+"""Configurations that are kept as they were unpacked: a replica reads each entry several times."""
+
+_ZEROS: Final = repeat(0)
+
 
 def _majority(voters: Iterable[str], numbers: Mapping[str, int]) -> int:
     """The largest number that a majority of the voters has reached; who is missing has reached 0."""
-    reached = sorted(map(numbers.get, voters, repeat(0)), reverse=True)
-    return reached[len(reached) // 2]
+    reached = sorted(map(numbers.get, voters, _ZEROS))
+    return reached[(len(reached) - 1) // 2]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +48,15 @@ class Configuration:
     voters: tuple[str, ...] = ()
     learners: tuple[str, ...] = ()
     outgoing: tuple[str, ...] = ()
+    members: tuple[str, ...] = field(init=False, repr=False, compare=False)
+    """Everybody, each once: voters, those who were, learners."""
+    joint: bool = field(init=False, repr=False, compare=False)
+    """Whether a change is under way."""
 
     def __post_init__(self) -> None:
         """Raises ``ValueError`` when a name is twice where it can be once, or there are too many."""
+        object.__setattr__(self, "members", tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners))))
+        object.__setattr__(self, "joint", bool(self.outgoing))
         deciding = (*self.voters, *self.learners)
         if len(dict.fromkeys(deciding)) != len(deciding) or len(dict.fromkeys(self.outgoing)) != len(self.outgoing):
             raise ValueError(f"a name appears twice: voters {self.voters}, learners {self.learners}")
@@ -52,15 +64,6 @@ class Configuration:
             raise ValueError(f"{len(self.members)} members; at most {MEMBERS_MAX}")
         if not self.voters and (self.learners or self.outgoing):
             raise ValueError("a group without voters cannot decide anything")
-
-    @property
-    def joint(self) -> bool:
-        return bool(self.outgoing)
-
-    @property
-    def members(self) -> tuple[str, ...]:
-        """Everybody, each once: voters, those who were, learners."""
-        return tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners)))
 
     def is_voter(self, name: str) -> bool:
         """Whether its vote counts, in either half."""
@@ -73,7 +76,7 @@ class Configuration:
 
     def won(self, votes: Mapping[str, bool]) -> bool:
         """Whether a quorum said yes."""
-        return self.reached({name: 1 for name, vote in votes.items() if vote}) == 1
+        return self.reached(votes) == 1
 
     def lost(self, votes: Mapping[str, bool]) -> bool:
         """Whether no quorum can say yes any more."""
@@ -112,14 +115,15 @@ class Configuration:
         payload: bytes = msgpack.packb(self.to_wire(), use_bin_type=True)
         return payload
 
-    @classmethod
-    def unpack(cls, payload: bytes) -> Configuration:
+    @staticmethod
+    @lru_cache(maxsize=UNPACKED_MAX)
+    def unpack(payload: bytes) -> Configuration:
         """Raises ``ValueError`` on anything that :meth:`pack` did not make."""
         try:
             wire = msgpack.unpackb(payload)
         except Exception as error:
             raise ValueError(f"not a configuration: {payload!r:.100}") from error
-        return cls.from_wire(wire)
+        return Configuration.from_wire(wire)
 
 
 NOBODY: Final = Configuration()

@@ -19,7 +19,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from gostore.cluster.members import node_of
@@ -143,10 +143,10 @@ class Group:
             self._replicas.me, self.journal.restored(), self, self._groups.tunables, self._env.rng, self._now_s()
         )
 
-    def ready(self) -> Ready | None:
+    def ready(self, now_s: float) -> Ready | None:
         """The pending work of the core; see :meth:`Raft.ready`."""
         self._gathering = None  # later reads may miss the round of heartbeats that is sent now
-        return None if self.raft is None else self.raft.ready(self._now_s())
+        return None if self.raft is None else self.raft.ready(now_s)
 
     # state
 
@@ -157,7 +157,11 @@ class Group:
 
     @property
     def status(self) -> Status:
-        return Status(FOLLOWER, 0, None) if self.raft is None else replace(self.raft.status, leader=self.leader)
+        return Status(self.role, self.term, self.leader)
+
+    @property
+    def term(self) -> int:
+        return 0 if self.raft is None else self.raft.term
 
     @property
     def role(self) -> str:
@@ -177,7 +181,7 @@ class Group:
         """The latest configuration in this node's log, committed or not."""
         if self.raft is None:
             return NOBODY
-        configuration, version = self.raft.configuration, self._replicas.version
+        configuration, version = self.raft.log.configuration, self._replicas.version
         if self._shown[0] is not configuration or self._shown[1] != version:
             self._shown = (configuration, version, self._replicas.shown(configuration))
         return self._shown[2]
@@ -185,13 +189,13 @@ class Group:
     @property
     def is_member(self) -> bool:
         """Whether this node's replica is in the configuration."""
-        return self.raft is not None and self._replicas.me in self.raft.configuration.members
+        return self.raft is not None and self._replicas.me in self.raft.log.configuration.members
 
     @property
     def settled(self) -> bool:
         """Whether the configuration is committed, and no change of it is under way."""
         raft = self.raft
-        return raft is not None and raft.log.configuration_index <= self.applied and not raft.configuration.joint
+        return raft is not None and raft.log.configuration_index <= self.applied and not raft.log.configuration.joint
 
     @property
     def dismissed(self) -> bool:
@@ -202,7 +206,7 @@ class Group:
         raft = self.raft
         if raft is None or raft.lags or not self.settled:
             return False
-        return bool(raft.configuration.voters) and self._replicas.me not in raft.configuration.members
+        return bool(raft.log.configuration.voters) and self._replicas.me not in raft.log.configuration.members
 
     @property
     def committed(self) -> int:
@@ -463,12 +467,13 @@ class Group:
             if isinstance(message, Vote) and self.journal.empty and len(self._early) < EARLY_MAX:
                 self._early[source] = message
             return
-        if isinstance(message, Vote) and self._is_buried(raft):
+        if type(message) is Vote and self._is_buried(raft):
             return
         if raft.receive(source, message, self._now_s()):
             self._groups.mark(self)
-        for read in raft.confirmed():
-            self._answer(read)
+        if self._reads:
+            for read in raft.confirmed():
+                self._answer(read)
 
     def _is_buried(self, raft: Raft) -> bool:
         tomb, last = self.journal.tomb, raft.log.last

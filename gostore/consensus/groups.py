@@ -34,11 +34,11 @@ import asyncio
 import heapq
 import math
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextvars import copy_context
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from gostore.cluster.members import node_of
 from gostore.comm.endpoint import Endpoint
@@ -68,26 +68,18 @@ DESCRIBED_MAX: Final = 256
 
 MESSAGE_OVERHEAD_BYTES: Final = 64
 ENTRY_OVERHEAD_BYTES: Final = 16
+_LARGE: Final = (Append, Chunk)
 
 __all__ = ["Compaction", "Groups"]
 
 
-class _Work(NamedTuple):
-    """Work that a core has handed out."""
+# Plain tuples, as a heartbeat would spend a tenth of its time on making objects with names.
 
-    group: Group
-    raft: Raft
-    ready: Ready
-    size: int
+_Work = tuple[Group, Raft, Ready, int]
+"""Work that a core has handed out, and its size in the log."""
 
-
-class _Unsynced(NamedTuple):
-    """What to do as soon as this number of records of the node's log is synced."""
-
-    records: int
-    work: _Work
-    drop_to: int
-    cause: EventId | None
+_Unsynced = tuple[int, _Work, int, EventId | None]
+"""What to do as soon as a number of records of the node's log is synced: the work, where to drop the log, the cause."""
 
 
 @dataclass(slots=True)
@@ -127,7 +119,7 @@ class Groups:
         self._loop = asyncio.get_running_loop()
         self.time_s = self._loop.time
         self.deadlines = Deadlines()
-        self._statistics = dict.fromkeys(("turns", "casts", "messages", "syncs"), 0)
+        self._turns = self._casts = self._messages = self._syncs = 0
 
     def open(self, number: int, name: str, machine: StateMachine, compaction: Compaction | None = None) -> Group:
         """Open the group ``number`` and replay its records in the node's log.
@@ -191,7 +183,8 @@ class Groups:
     def statistics(self) -> dict[str, int]:
         """Since the start: ``turns``, ``casts`` (one per peer and turn), their ``messages``, ``syncs``. Now: groups."""
         quiet = sum(group.raft is not None and group.raft.deadline_s == math.inf for group in self._groups.values())
-        return {**self._statistics, "groups": len(self._groups), "quiet": quiet}
+        counted = {"turns": self._turns, "casts": self._casts, "messages": self._messages, "syncs": self._syncs}
+        return {**counted, "groups": len(self._groups), "quiet": quiet}
 
     def described(self) -> list[dict[str, Any]]:
         """For views: the groups of which this node has a log or is a member, in the order of their numbers.
@@ -216,7 +209,9 @@ class Groups:
         current_call.set(None)  # work for all groups has no deadline of one call
         scheduled, self._scheduled = self._scheduled, True
         try:
-            self._guarded(self._receive, source, items)
+            self._receive(source, items)
+        except Exception as error:
+            self._broken(error)
         finally:
             self._scheduled = scheduled
         self._turn()
@@ -238,7 +233,8 @@ class Groups:
     def mark(self, group: Group) -> None:
         """Let the next turn look for work in this group."""
         self._marked[group] = None
-        self._schedule()
+        if not self._scheduled:
+            self._schedule()
 
     def _schedule(self) -> None:
         if self._scheduled or not self._running:
@@ -254,22 +250,20 @@ class Groups:
 
     def _turn(self) -> None:
         """Work on all marked groups, and send their messages."""
-        if not (self._marked or self._batches):
+        if not (self._marked or self._batches) or not self._running:
             return
-        self._guarded(self._work)
+        try:
+            self._work()
+        except Exception as error:
+            self._broken(error)
         if self._marked and self._unsynced_size <= UNSYNCED_SIZE_BYTES_MAX:
             self._schedule()
 
-    def _guarded(self, step: Callable[..., None], *arguments: Any) -> None:
-        if not self._running:
-            return
-        try:
-            step(*arguments)
-        except Exception as error:
-            # The core may be half changed, or regard work as done that was not. This node must send nothing more.
-            self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_what_helps(error)}")
-            if not isinstance(error, GoStoreError):
-                raise
+    def _broken(self, error: Exception) -> None:
+        """A core may be half changed, or regard work as done that was not. This node must send nothing more."""
+        self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_what_helps(error)}")
+        if not isinstance(error, GoStoreError):
+            raise error
 
     def _work(self) -> None:
         """Messages that need no sync are sent before anything is written, so that other nodes can begin.
@@ -277,7 +271,7 @@ class Groups:
         Between a core's :meth:`Raft.ready` and the write nothing else may run, because the core regards the entries as
         written.
         """
-        self._statistics["turns"] += 1
+        self._turns += 1
         self._taken = 0
         while self._marked and (work := self._take()):
             if self._batches:
@@ -291,21 +285,23 @@ class Groups:
 
     def _take(self) -> list[_Work]:
         """Take the work of the marked groups from their cores, as much as a turn and the disk allow."""
-        marked, work = self._marked, []
+        marked, work, now_s = self._marked, [], self._loop.time()
         while marked and self._taken < TURN_ENTRIES_MAX and self._unsynced_size <= UNSYNCED_SIZE_BYTES_MAX:
             group = next(iter(marked))
             del marked[group]
             self._busy = group.name
-            raft, ready = group.raft, group.ready()
+            raft, ready = group.raft, group.ready(now_s)
             if raft is None or ready is None:
                 self._arm(group)
                 continue
             if ready.messages:
                 self._gather(group, ready.messages)
-            self._taken += len(ready.committed)
-            size = _weight(ready) if ready.must_sync else 0
-            self._unsynced_size += size
-            work.append(_Work(group, raft, ready, size))
+            size = 0
+            if not ready.idle:
+                self._taken += len(ready.committed)
+                size = _weight(ready)
+                self._unsynced_size += size
+            work.append((group, raft, ready, size))
         return work
 
     def _write(self, work: _Work) -> None:
@@ -318,7 +314,7 @@ class Groups:
             after = self.wal.appended
         if ready.must_sync and (ready.messages_synced or after > before):
             drop_to = group.journal.take_drop()
-            self._unsynced.append(_Unsynced(self.wal.appended, work, drop_to, current_cause.get()))
+            self._unsynced.append((self.wal.appended, work, drop_to, current_cause.get()))
             if self._syncing_s is None:
                 self._sync()
         elif ready.messages_synced:
@@ -326,8 +322,8 @@ class Groups:
 
     def _apply(self, work: _Work) -> None:
         group, raft, ready, _ = work
-        self._busy = group.name
         if not ready.idle:
+            self._busy = group.name
             group.apply(ready)
         if raft.log.applied < raft.log.committed:  # one Ready has a bounded number of committed entries
             self._marked[group] = None
@@ -351,14 +347,14 @@ class Groups:
             self._fatal(f"the log cannot be synced: {error.message}")
             return
         try:
-            while self._unsynced and self._unsynced[0].records <= self.wal.synced:
+            while self._unsynced and self._unsynced[0][0] <= self.wal.synced:
                 self._report(self._unsynced.popleft(), now_s)
             self._turn()
             if self._unsynced and self._syncing_s is None:
                 self._sync()
             assert begun_s is not None
             self._endpoint.pace.answered(now_s - begun_s, now_s, DISK)  # after the answers that waited for the sync
-            self._statistics["syncs"] += 1
+            self._syncs += 1
         except Exception as caught:  # not raised: the log would take it for an error of the disk
             # A core may not know of this sync, and would never acknowledge its entries. The node stops.
             self._fatal(f"the groups cannot go on: {type(caught).__name__}: {caught}{_what_helps(caught)}")
@@ -384,18 +380,18 @@ class Groups:
 
     def _gather(self, group: Group, messages: Iterable[tuple[str, Message]]) -> None:
         before: Message | None = None
-        size, wire = 0, []
         for to, message in messages:
             if message is not before:  # a leader sends the same object to all followers in the same state
-                size, wire, before = _size(message), message.to_wire(), message
+                size = _size(message) if type(message) in _LARGE else MESSAGE_OVERHEAD_BYTES
+                item, before = (group.number, message.to_wire()), message
             batch = self._batches.get(to)
-            if batch is not None and batch.size + size > self.tunables.batch_size_bytes_max:
+            if batch is not None:
+                if batch.size + size <= self.tunables.batch_size_bytes_max:
+                    batch.items.append(item)
+                    batch.size += size
+                    continue
                 self._cast(to)
-                batch = None
-            if batch is None:
-                batch = self._batches[to] = _Batch(current_cause.get(), [], 0)
-            batch.items.append([group.number, wire])
-            batch.size += size
+            self._batches[to] = _Batch(current_cause.get(), [item], size)
 
     def _send(self) -> None:
         self._endpoint.hold()
@@ -410,9 +406,9 @@ class Groups:
         batch = self._batches.pop(to)
         if not self._running:
             return
-        self._statistics["casts"] += 1
-        self._statistics["messages"] += len(batch.items)
-        token = current_cause.set(batch.cause)
+        self._casts += 1
+        self._messages += len(batch.items)
+        token = None if batch.cause is current_cause.get() else current_cause.set(batch.cause)
         try:
             self._endpoint.cast(node_of(to), "raft", "messages", batch.items, self.replicas.me, to)
         except GoStoreError as error:
@@ -420,7 +416,8 @@ class Groups:
         except Exception as error:  # the messages to other nodes must still be sent
             self._lost(error)
         finally:
-            current_cause.reset(token)
+            if token is not None:
+                current_cause.reset(token)
 
     def _lost(self, error: Exception) -> None:
         """Report an error of the transport to the event loop and continue: Raft tolerates lost messages."""
@@ -448,13 +445,16 @@ class Groups:
 
     def _on_timer(self) -> None:
         self._timer_s = -math.inf  # it is set when all that is due is done
-        self._guarded(self._time_out)
+        try:
+            self._time_out()
+        except Exception as error:
+            self._broken(error)
         self._turn()
         self._set_timer()
 
     def _time_out(self) -> None:
         now_s = self._loop.time()
-        while self._deadlines and self._deadlines[0][0] <= now_s:
+        while self._running and self._deadlines and self._deadlines[0][0] <= now_s:
             when_s, number = heapq.heappop(self._deadlines)
             group = self._groups[number]
             if group.armed_s != when_s:
@@ -478,11 +478,12 @@ def _what_helps(error: Exception) -> str:
 def _size(message: Message) -> int:
     if isinstance(message, Append):
         return size_of(message.entries) + ENTRY_OVERHEAD_BYTES * len(message.entries) + MESSAGE_OVERHEAD_BYTES
-    if isinstance(message, Chunk):
-        return len(message.data) + MESSAGE_OVERHEAD_BYTES
-    return MESSAGE_OVERHEAD_BYTES
+    return MESSAGE_OVERHEAD_BYTES + (len(message.data) if isinstance(message, Chunk) else 0)
 
 
 def _weight(ready: Ready) -> int:
     """The approximate size in the log."""
-    return size_of(ready.entries) + sum(len(chunk.data) for chunk in ready.chunks)
+    size = size_of(ready.entries) if ready.entries else 0
+    for chunk in ready.chunks:
+        size += len(chunk.data)
+    return size

@@ -20,7 +20,10 @@ from gostore.consensus.tunables import RaftTunables
 
 
 class RaftLog:
-    """``start``: the point before the first entry that exists. ``last``: the point of the last one."""
+    """``start``: the point before the first entry that exists. ``last``: the point of the last one.
+
+    ``configuration``: the latest one, committed or not, which is in force. ``configuration_index``: of its entry.
+    """
 
     def __init__(self, restored: Restored, storage: Storage, tunables: RaftTunables) -> None:
         self._storage = storage
@@ -32,6 +35,7 @@ class RaftLog:
         self._restart(restored.start, restored.configuration)
         self._runs += restored.runs
         self._configurations += restored.configurations
+        self._take_latest()
         self.last = Point(max(restored.last, restored.start.index), self._runs[-1][1])
         self._cached_from = self.last.index + 1
         self.durable = self.handed = self.last.index
@@ -44,8 +48,12 @@ class RaftLog:
         self._cached_size = 0
         self._runs: list[tuple[int, int]] = [(start.index, start.term)]  # (first index, term)
         self._configurations: list[tuple[int, Configuration]] = [(start.index, configuration)]
+        self._take_latest()
         self.committed = self.applied = self.handed = start.index
         self.durable = start.index
+
+    def _take_latest(self) -> None:
+        self.configuration_index, self.configuration = self._configurations[-1]
 
     def _warm(self) -> None:
         """Have the latest entries in memory, as before the start."""
@@ -61,16 +69,6 @@ class RaftLog:
 
     # what there is
 
-    @property
-    def configuration(self) -> Configuration:
-        """The latest one, committed or not: the one in force."""
-        return self._configurations[-1][1]
-
-    @property
-    def configuration_index(self) -> int:
-        """Of the entry that made the one in force."""
-        return self._configurations[-1][0]
-
     def configuration_at(self, index: int) -> Configuration:
         """The one in force after the entry ``index``, which is not below ``start``."""
         assert index >= self.start.index
@@ -81,7 +79,7 @@ class RaftLog:
 
         Such a one may be the only one with the entry that the others need to be without it (thesis 4.2.2).
         """
-        if self.configuration.is_voter(name):
+        if name in self.configuration.voters:
             return True
         return any(
             configuration.is_voter(name)
@@ -154,6 +152,7 @@ class RaftLog:
                 self._runs.append((index, term))
             if kind == CONFIGURATION:
                 self._configurations.append((index, Configuration.unpack(payload)))
+                self._take_latest()
             self._cached.append(entry)
             self._cached_size += len(payload)
             last_index, last_term = index, term
@@ -174,6 +173,7 @@ class RaftLog:
             self._runs.pop()
         while self._configurations[-1][0] >= index:
             self._configurations.pop()
+        self._take_latest()
         self.last = Point(index - 1, self._runs[-1][1])
 
     def _forget_durable(self, index: int) -> None:
@@ -206,6 +206,7 @@ class RaftLog:
         self._runs[:kept] = [(index, term)]
         configuration = self.configuration_at(index)
         self._configurations = [(index, configuration), *(made for made in self._configurations if made[0] > index)]
+        self._take_latest()
         self.start = Point(index, term)
         if index >= self._cached_from:
             self._drop_cached(index + 1 - self._cached_from)

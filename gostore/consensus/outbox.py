@@ -46,16 +46,9 @@ class Outbox:
         hardens = changed and (term, vote) != (hard.term, hard.vote)
         hardens = hardens or log.committed >= hard.commit + COMMIT_HINT_ENTRIES
         writes = hardens or self.chunks or log.unwritten
-        # Asked after everything that happens, and most often there is nothing: that must cost next to nothing.
-        if not (
-            writes
-            or changed
-            or self.messages
-            or self.messages_synced
-            or log.applied < log.committed
-            or reads.answerable(log.applied)
-        ):
-            return None
+        # Asked after everything that happens. Most often there are only messages, or there is nothing.
+        if not (writes or changed or log.applied < log.committed or reads.answerable(log.applied)):
+            return self._only_messages() if self.messages or self.messages_synced else None
         committed = log.next_committed()
         states = reads.take(log.applied)
         status = Status(role, term, leader) if changed and known[:3] != self._known[:3] else None
@@ -71,24 +64,20 @@ class Outbox:
         if writes:
             truncate_from, entries = log.hand_out(self._number)
             self._written = self._number
+        must_sync, idle = self._written > self._synced, not (writes or committed or states or status)
         ready = Ready(
-            number=self._number,
-            messages=self.messages,
-            hard_state=to_write,
-            chunks=self.chunks,
-            truncate_from=truncate_from,
-            entries=entries,
-            committed=committed,
-            reads=states,
-            messages_synced=self.messages_synced,
-            status=status,
-            must_sync=self._written > self._synced,
-            idle=not (writes or committed or states or status),
-        )
+            self._number, self.messages, to_write, self.chunks, truncate_from, entries, committed, states,
+            self.messages_synced, status, must_sync, idle,
+        )  # fmt: skip
         self.messages, self.messages_synced, self.chunks = [], [], []
         if committed:
             log.trim()
         return ready
+
+    def _only_messages(self) -> Ready:
+        self._number = number = self._number + 1
+        now, later, self.messages, self.messages_synced = self.messages, self.messages_synced, [], []
+        return Ready(number, now, None, [], None, NOTHING, [], (), later, None, self._written > self._synced, True)
 
     def persisted(self, number: int) -> bool:
         """Whether that is news."""

@@ -128,7 +128,7 @@ class Raft:
         """When to call :meth:`timeout`; infinity means never."""
         if self._leading is not None:
             return self._leading.deadline_s  # it asks no other replica for an index
-        return min(self._election_s, self._reads.deadline_s)
+        return min(self._election_s, self._reads.deadline_s) if self._reads.asked else self._election_s
 
     @property
     def election_s(self) -> float:
@@ -275,7 +275,7 @@ class Raft:
             self._leading.flush(now_s)
             if self._leading.confirmed:
                 self._reads.confirm(self._leading.take_confirmed())
-        elif (number := self._reads.ask(now_s)) is not None:
+        elif self._reads.new and (number := self._reads.ask(now_s)) is not None:
             assert self.leader is not None
             self._send(self.leader, ReadRequest(self.term, number))
         return self._out.ready(self.log, self.role, self.term, self.leader, self._vote, self._reads)
@@ -374,17 +374,17 @@ class Raft:
         self._solicit(Vote(self.term, self.log.last, transfer=transfer), self._out.messages_synced)
 
     def _solicit(self, vote: Vote, messages: list[tuple[str, Message]]) -> None:
-        voters = filter(self.configuration.is_voter, self.configuration.members)
+        voters = filter(self.log.configuration.is_voter, self.log.configuration.members)
         messages.extend((name, vote) for name in voters if name != self.name)
 
     def _count(self, name: str, granted: bool, now_s: float) -> None:
         self._votes[name] = granted
-        if self.configuration.won(self._votes):
+        if self.log.configuration.won(self._votes):
             if self.role == PRECANDIDATE:
                 self._run(now_s)
             else:
                 self._win(now_s)
-        elif self.configuration.lost(self._votes):
+        elif self.log.configuration.lost(self._votes):
             self._follow(self.term, None, now_s)
 
     def _win(self, now_s: float) -> None:
@@ -403,10 +403,10 @@ class Raft:
         an election time-out that this replica has acknowledged entries that it lacks. A log was then lost or damaged,
         and this replica must stop.
         """
-        if isinstance(message, Vote):
+        if type(message) is Vote:
             self._on_vote(source, message, now_s)
             return True
-        if isinstance(message, Stale) and source not in self.configuration.members:
+        if type(message) is Stale and source not in self.log.configuration.members:
             # A removed replica that has forgotten its log has terms of its own. It must not depose the leader.
             if self._leading is not None:
                 self._leading.forget(source)
@@ -437,31 +437,33 @@ class Raft:
     def _to_leader(self, source: str, message: Message, now_s: float) -> bool:
         leading = self._leading
         assert leading is not None
-        if isinstance(message, OF_LEADERS):
+        if type(message) in OF_LEADERS:
             raise Corrupt(f"{source} and {self.name} both lead term {self.term}: a vote was lost")
         progress = leading.heard(source, now_s)
-        if isinstance(message, ReadRequest):
+        if type(message) is ReadRequest:
             if not leading.read((source, message.number), now_s):
                 self._send(source, ReadReply(self.term, message.number, None))
         elif progress is None:
             return False
-        elif isinstance(message, AppendReply):
-            leading.on_append_reply(progress, message, now_s)
-        elif isinstance(message, AppendReject):
-            leading.on_append_reject(progress, message)
-        elif isinstance(message, HeartbeatReply):
+        elif type(message) is HeartbeatReply:
             leading.on_heartbeat_reply(progress, message)
-        elif isinstance(message, ChunkReply):
+        elif type(message) is AppendReply:
+            leading.on_append_reply(progress, message, now_s)
+        elif type(message) is AppendReject:
+            leading.on_append_reject(progress, message)
+        elif type(message) is ChunkReply:
             leading.on_chunk_reply(progress, message)
-        self._settle(now_s)
-        return bool(self._out.messages) or progress is None or leading.over or leading.has_work(progress)
+        if leading.over:
+            self._settle(now_s)
+            return True
+        return bool(self._out.messages) or progress is None or leading.has_work(progress)
 
     def _on_vote(self, source: str, vote: Vote, now_s: float) -> None:
         if source == self.leader and vote.term > self.term:
             self._follow(self.term, None, now_s)  # the leader itself asks for votes, so it no longer leads
         if not vote.transfer and self._protects_leader(now_s):
             self._send(source, VoteReply(self.term, False, vote.pre))
-            if source in self.configuration.members:
+            if source in self.log.configuration.members:
                 # The member may be right that the leader has failed. Removed replicas are ignored.
                 self.wake(now_s)
             elif self._leading is not None:
@@ -491,7 +493,7 @@ class Raft:
             expected = self.role == PRECANDIDATE and reply.term == self.term + int(reply.granted)
         else:
             expected = self.role == CANDIDATE
-        if expected and self.configuration.is_voter(source):
+        if expected and self.log.configuration.is_voter(source):
             self._count(source, reply.granted, now_s)
 
     def _heard_leader(self, source: str, now_s: float) -> None:
@@ -542,31 +544,31 @@ class Raft:
                 )
 
     def _on_heartbeat(self, source: str, message: Heartbeat, now_s: float) -> None:
-        self._check_acknowledged(source, message, now_s)
+        commit, last = message.commit, self.log.last.index
+        if commit <= last:
+            self._contradicted_s = math.inf
+        else:
+            self._on_contradiction(source, commit, now_s)
         self._heard_leader(source, now_s)
-        if message.commit <= self.log.last.index:
-            self.log.commit(message.commit)
-        if message.quiet and message.commit == self.log.last.index:
+        if self.log.committed < commit <= last:
+            self.log.commit(commit)
+        if message.quiet and commit == last:
             self.quiet = True
             self._arm(now_s)
         if message.round:
             self._send_synced(source, HeartbeatReply(self.term, message.round, self.quiet))
 
-    def _check_acknowledged(self, source: str, message: Heartbeat, now_s: float) -> None:
+    def _on_contradiction(self, source: str, commit: int, now_s: float) -> None:
         """Raises ``Corrupt`` if the leader repeatedly names an acknowledged entry that this replica lacks.
 
         A single message is no proof: it may be an old one to a replica that was removed and added again.
         """
-        last = self.log.last.index
-        if message.commit <= last:
-            self._contradicted_s = math.inf
-        elif now_s >= self._contradicted_s + self._tunables.election_timeout_s:
+        if now_s >= self._contradicted_s + self._tunables.election_timeout_s:
             raise Corrupt(
-                f"{source} says that {self.name} has acknowledged entry {message.commit}, but its log ends at {last}: "
-                "it was lost"
+                f"{source} says that {self.name} has acknowledged entry {commit}, but its log ends at "
+                f"{self.log.last.index}: it was lost"
             )
-        else:
-            self._contradicted_s = min(self._contradicted_s, now_s)
+        self._contradicted_s = min(self._contradicted_s, now_s)
 
     def _on_chunk(self, source: str, chunk: Chunk, now_s: float) -> None:
         self._heard_leader(source, now_s)

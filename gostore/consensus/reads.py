@@ -22,16 +22,14 @@ class ReadIndexQueue:
         self._timeout_s = timeout_s
         self._confirmed: deque[tuple[int, int]] = deque()  # (context, index) to be applied
         self._failed: list[int] = []
-        self._new: list[int] = []
-        self._asked: dict[int, tuple[list[int], float]] = {}  # number -> (contexts, until)
+        self.new: list[int] = []  # contexts for the next request
+        self.asked: dict[int, tuple[list[int], float]] = {}  # number -> (contexts, until)
         # Never the number of an earlier life: an answer to that one would be too old.
         self._number = rng.getrandbits(60)
 
     @property
     def deadline_s(self) -> float:
-        if not self._asked:
-            return math.inf
-        return min((until_s for _, until_s in self._asked.values()), default=math.inf)
+        return min((until_s for _, until_s in self.asked.values()), default=math.inf)
 
     @property
     def full(self) -> bool:
@@ -40,23 +38,23 @@ class ReadIndexQueue:
 
     def add(self, context: int) -> bool:
         """Queue a read for the leader. Returns False when the queue is full."""
-        if len(self._new) + sum(len(contexts) for contexts, _ in self._asked.values()) >= self._reads_max:
+        if len(self.new) + sum(len(contexts) for contexts, _ in self.asked.values()) >= self._reads_max:
             return False
-        self._new.append(context)
+        self.new.append(context)
         return True
 
     def ask(self, now_s: float) -> int | None:
         """The number of the request that covers all reads added since the last one; None if there are none."""
-        if not self._new:
+        if not self.new:
             return None
         self._number += 1
-        self._asked[self._number] = (self._new, now_s + self._timeout_s)
-        self._new = []
+        self.asked[self._number] = (self.new, now_s + self._timeout_s)
+        self.new = []
         return self._number
 
     def answered(self, number: int, index: int | None) -> None:
         """The leader has answered with its commit index, or with None because it no longer leads."""
-        contexts, _ = self._asked.pop(number, ([], 0.0))
+        contexts, _ = self.asked.pop(number, ([], 0.0))
         if index is None:
             self._failed += contexts
         else:
@@ -70,16 +68,17 @@ class ReadIndexQueue:
         self._failed += contexts
 
     def expire(self, now_s: float) -> None:
-        for number in [number for number, (_, until_s) in self._asked.items() if now_s >= until_s]:
-            self._failed += self._asked.pop(number)[0]
+        for number, (_, until_s) in list(self.asked.items()):
+            if now_s >= until_s:
+                self._failed += self.asked.pop(number)[0]
 
     def forget(self) -> None:
         """The leader that was asked no longer leads: fail all reads that wait for it."""
-        self._failed += self._new
-        for contexts, _ in self._asked.values():
+        self._failed += self.new
+        for contexts, _ in self.asked.values():
             self._failed += contexts
-        self._new = []
-        self._asked.clear()
+        self.new = []
+        self.asked.clear()
 
     def answerable(self, applied: int) -> bool:
         """Whether :meth:`take` would give anything."""

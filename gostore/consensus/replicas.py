@@ -36,7 +36,7 @@ class Replicas:
 
     def follow(self, present: Mapping[str, str]) -> None:
         """Node -> its present replica, by the latest view. Of itself a node knows better than any view."""
-        if present is not self._present:
+        if present != self._present:
             self._present = present
             self.version += 1
 

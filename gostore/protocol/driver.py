@@ -248,8 +248,12 @@ class Driver:
         self.core.meet(peers)
 
     def fire(self, name: Hashable) -> None:
-        """A timer has expired, or is to expire now."""
+        """A timer is to expire now."""
         self._cancel(name)
+        self._do(self.core.timer(name))
+
+    def _expire(self, name: Hashable) -> None:
+        del self._timers[name]
         self._do(self.core.timer(name))
 
     async def write(self, data: bytes) -> None:
@@ -333,7 +337,7 @@ class Driver:
         name, seconds = action
         if name in self._timers:
             self._cancel(name)
-        self._timers[name] = self._wire.call_later(seconds, self.fire, name)
+        self._timers[name] = self._wire.call_later(seconds, self._expire, name)
 
     def _reply(self, action: Reply) -> None:
         # A program may answer a request that another node has passed on to it.

@@ -112,6 +112,7 @@ class SimCluster(SimulatedCluster, Testbed):
     """A simulated cluster of full nodes. :func:`gostore.sim.simulate` creates it."""
 
     faults: SimFaults
+    heard = frozenset({"member", "policy_failed", "policy_installed"})
 
     def __init__(
         self, nodes: int, options: Options, policies: Mapping[str, type], settings: Mapping[str, Any] | None = None
@@ -132,7 +133,7 @@ class SimCluster(SimulatedCluster, Testbed):
             self._settings["policies"] = checked_policies(policies)
         self._codec = partial(SharedCodec, encrypts=options.hashed)
         self._machines: dict[str, Machine] = {}
-        self._copies = Copies(self.sim)
+        self._copies = Copies(self.sim, self._codec)
         self.faults = SimFaults(self)
         for number in range(1, nodes + 1):
             self._add_machine(f"n{number}", {})

@@ -32,6 +32,7 @@ import gc
 import logging
 import sys
 import types
+from collections import deque
 from collections.abc import Generator, Iterable
 from functools import cache
 from random import Random
@@ -53,14 +54,15 @@ _SUSPENDABLE: Final = frozenset({types.CoroutineType, types.GeneratorType, types
 _DEAD_ENDS: Final = frozenset(
     {
         # These refer to nothing of interest,
-        *(str, bytes, bytearray, int, float, bool, type(None), types.CodeType, types.BuiltinFunctionType, Random),
+        *(types.BuiltinFunctionType, Random),
         # these to all that was ever recorded, which is most of what there is,
         *(Journal, History, Attributes),
         # and these lead out of the world (a frame, to those that called it).
         *(types.ModuleType, type, types.FrameType, logging.Logger, logging.RootLogger),
     }
 )
-_BATCH: Final = 1_000
+_CONTAINERS: Final = frozenset({dict, list, tuple, deque, types.MethodType, types.CellType})
+"""The most frequent kinds."""
 
 
 def silence(things: Iterable[Any]) -> int:
@@ -93,34 +95,32 @@ def _is_suspended(thing: Any) -> bool:
 def _suspended(things: Iterable[Any]) -> list[Any]:
     """All suspended coroutines and generators reachable from ``things``, breadth first."""
     found: list[Any] = []
-    layer: list[Any] = list(things)
-    seen = {id(thing) for thing in layer}
-    keep: list[Any] = [layer]  # an address means an object only as long as the object lives
+    seen: dict[int, Any] = {}  # an address means an object only as long as the object lives
+    layer = list(things)
     while layer and len(seen) < OBJECTS_MAX:
-        found += [thing for thing in layer if type(thing) in _SUSPENDABLE and _is_suspended(thing)]
-        following: list[Any] = []
-        for start in range(0, len(layer), _BATCH):
-            for thing in _referents(layer[start : start + _BATCH]):
-                if type(thing) not in _DEAD_ENDS and id(thing) not in seen:
-                    seen.add(id(thing))
-                    following.append(thing)
-        layer = following
-        keep.append(layer)
+        plain: list[Any] = []
+        closed_over: list[Any] = []
+        for thing in filter(gc.is_tracked, layer):  # others hold no coroutine
+            if id(thing) in seen:
+                continue
+            seen[id(thing)] = thing
+            kind = type(thing)
+            if kind in _CONTAINERS:
+                plain.append(thing)
+            elif kind is types.FunctionType:
+                # Its globals are a module's; what it has closed over is the world's.
+                closed_over += (thing.__closure__ or ()) + (thing.__defaults__ or ())
+            elif kind not in _DEAD_ENDS and not _leads_out(thing):
+                plain.append(thing)
+                if kind in _SUSPENDABLE and _is_suspended(thing):
+                    found.append(thing)
+        layer = closed_over + gc.get_referents(*plain)
     return found
 
 
-def _referents(things: list[Any]) -> list[Any]:
-    plain: list[Any] = []
-    found: list[Any] = []
-    for thing in things:
-        if type(thing) is types.FunctionType:
-            # Its globals are a module's; what it has closed over is the world's.
-            found.extend((thing.__closure__ or ()) + (thing.__defaults__ or ()))
-        elif issubclass(type(thing), (asyncio.AbstractEventLoop, type)) and not hasattr(thing, "scheduler"):
-            continue  # the loop around the world; a class with a metaclass
-        else:
-            plain.append(thing)
-    return found + gc.get_referents(*plain)
+def _leads_out(thing: Any) -> bool:
+    """Whether it is the loop around the world, or a class with a metaclass."""
+    return issubclass(type(thing), (asyncio.AbstractEventLoop, type)) and not hasattr(thing, "scheduler")
 
 
 @cache

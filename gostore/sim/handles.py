@@ -14,7 +14,7 @@ Call = tuple[Any, ...]
 
 
 def _nothing() -> None:
-    """Replaces a cancelled callback."""
+    """Replaces a cancelled callback, which is so released before its time has come."""
 
 
 _NOTHING: Final = (_nothing,)
@@ -36,10 +36,6 @@ class SimHandle:
 
     def cancel(self) -> None:
         self._cancelled = True
-        self._forget()
-
-    def _forget(self) -> None:
-        """Release the callback now, not when its time has come."""
         self.call = _NOTHING
 
     def cancelled(self) -> bool:
@@ -62,7 +58,7 @@ class SimTimer(SimHandle):
     def cancel(self) -> None:
         if not self._cancelled:
             self._cancelled = True
-            self._forget()
+            self.call = _NOTHING
             if self._scheduler is not None:
                 self.cancelled_timer = True
                 self._scheduler.timer_cancelled()

@@ -39,6 +39,7 @@ from collections import deque
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextvars import Context, copy_context
 from dataclasses import dataclass
+from heapq import heappush
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from gostore.sim import guard
@@ -132,7 +133,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         self._armed = False  # a wake-up is in the heap, or _spin is at work, or the loop must not run
         self._token = 0  # a wake-up with another token is void
         self._free_at = 0.0  # when the processor has done what it was given
-        self._debt_s = 0.0  # what the running callback costs beyond the fixed price
+        self.debt_s = 0.0  # what the running callback costs beyond the fixed price
         trace = scheduler.trace
         self._marks = trace.buffer
         self._shown = trace.show_callback if trace.sink is not None else None
@@ -180,21 +181,25 @@ class SimLoop(asyncio.AbstractEventLoop):
     def call_later(  # type: ignore[override]
         self, delay: float, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Any:
-        return self.call_at(self.scheduler.now + delay, callback, *args, context=context)
+        scheduler, context = self.scheduler, copy_context() if context is None else context
+        return self.start(SimTimer(scheduler.now + delay, (callback, *args), context, scheduler))
 
     def call_at(  # type: ignore[override]
         self, when: float, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Any:
-        context = copy_context() if context is None else context
-        return self.start(SimTimer(when, (callback, *args), context, self.scheduler))
+        call = (callback, *args) if args else (callback,)
+        return self.start(SimTimer(when, call, copy_context() if context is None else context, self.scheduler))
 
     def start(self, timer: SimTimer) -> SimTimer:
         """It fires when it is due."""
+        scheduler = self.scheduler
         if self.dead:
             timer._cancelled = True
             self._held.append(timer)
-        else:
-            self.scheduler.at(timer._when, self._fire, timer)
+        elif not scheduler.dead:  # Scheduler.at, without the call
+            scheduler.seq = seq = scheduler.seq + 1
+            when, now = timer._when, scheduler.now
+            heappush(scheduler.heap, (when if when > now else now, seq, self._fire, timer))
         return timer
 
     def _fire(self, timer: SimTimer) -> None:
@@ -268,9 +273,9 @@ class SimLoop(asyncio.AbstractEventLoop):
                     except BaseException as error:  # the loop's exception handler reports it, as with any asyncio loop
                         self._callback_failed(handle, error)
                     free_at = now + callback_s
-                    if self._debt_s:
-                        free_at += self._debt_s
-                        self._debt_s = 0.0
+                    if self.debt_s:
+                        free_at += self.debt_s
+                        self.debt_s = 0.0
                     self._free_at = free_at
                     if scheduler.predicate is not None:
                         scheduler.check()
@@ -296,7 +301,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         """This node's code runs next: make it the running loop, and the owner of generators begun from here on."""
         self.scheduler.entered = self
         asyncio._set_running_loop(self)
-        sys.set_asyncgen_hooks(finalizer=self._asyncgen_dropped)
+        sys.set_asyncgen_hooks(None, self._asyncgen_dropped)
 
     def _pay(self, free_at: float) -> None:
         """A callback was interrupted from outside (Ctrl-C): keep the loop usable."""
@@ -305,7 +310,7 @@ class SimLoop(asyncio.AbstractEventLoop):
 
     def charge(self, size_bytes: int) -> None:
         """The running callback moves this many bytes; the processor is busy for so much longer."""
-        self._debt_s += size_bytes * self.processor.byte_s
+        self.debt_s += size_bytes * self.processor.byte_s
 
     def _asyncgen_dropped(self, generator: AsyncGenerator[Any, Any]) -> None:
         """An asynchronous generator was abandoned half way: close it as asyncio does, in a task."""
@@ -449,8 +454,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def is_closed(self) -> bool:
         return self.dead or self.scheduler.dead
 
-    def get_debug(self) -> bool:
-        return False
+    get_debug = staticmethod(bool)  # False, without a call into Python: each new future asks
 
     def set_debug(self, enabled: bool) -> None:
         """Debug mode measures real time; it stays off."""

@@ -240,29 +240,21 @@ class Network:
         protocol.connection_made(transport)
         return transport, protocol
 
-    def _dropped(self, reason: str, source: int, target: int, data: bytes) -> None:
+    def dropped(self, reason: str, source: int, target: int, data: bytes) -> None:
         self.drops[reason] = self.drops.get(reason, 0) + 1
         self.scheduler.trace.message(self.scheduler.now, b"d", source, target, data)
         if self.on_drop is not None:
             self.on_drop(reason, source, target, data)
 
-    def send_datagram(self, source: Host, name: SocketAddress, target: SocketAddress, data: bytes) -> None:
-        """Send a datagram. As with UDP, there is no report of success."""
-        host = self.by_address.get(target[0]) or self.find(source, target[0])
-        if host is None:
-            self._dropped("no such host", source.index, 0, data)
-            return
-        self.send_to(host, source, name, target, data)
-
     def send_to(self, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes) -> None:
-        """The same for a host that is known; ``target``: one of its addresses."""
+        """Send a datagram to ``target``, an address of ``host``. As with UDP, there is no report of success."""
         scheduler = self.scheduler
         if host is source:
             when = scheduler.now + self.config.loopback_latency_s
             scheduler.at(when, self._arrive, (source, host, None, (LOOPBACK, name[1]), target, data))
             return
         links = self.links
-        link = links.get(source.name, host.name) if links.special else links.default
+        link = links.special.get((source.name, host.name), links.default) if links.special else links.default
         if not link.plain or self.latency is not None:
             self._send_over(link, host, source, name, target, data)
         elif not scheduler.dead:
@@ -280,7 +272,7 @@ class Network:
         """Over a link that may lose, double or reorder datagrams, or with the latencies of a study."""
         scheduler, rng = self.scheduler, source.rng
         if link.cut or (link.loss and rng.random() < link.loss):
-            self._dropped("cut" if link.cut else "loss", source.index, host.index, data)
+            self.dropped("cut" if link.cut else "loss", source.index, host.index, data)
             return
         departs = source.departs_at(scheduler.now, len(data))
         packet = (source, host, link, name, target, data)
@@ -321,23 +313,27 @@ class Network:
 
     def _arrive(self, packet: tuple[Host, Host, Link | None, SocketAddress, SocketAddress, bytes]) -> None:
         source, host, link, name, target, data = packet
-        links, address = self.links, host.address
+        links, default, address = self.links, self.links.default, host.address
         if link is None:  # it was sent by this host
             if target[0] == address:
                 name = (address, name[1])
             else:
                 address = LOOPBACK
-        elif host.down or (links.get(source.name, host.name) if links.special else links.default).cut:
-            self._dropped("down" if host.down else "cut", source.index, host.index, data)
+        elif host.down or (links.special.get((source.name, host.name), default) if links.special else default).cut:
+            self.dropped("down" if host.down else "cut", source.index, host.index, data)
             return
         endpoint = host.sockets.get((_DATAGRAM, address, target[1]))
         if endpoint is None:
-            self._dropped("no such port", source.index, host.index, data)
+            self.dropped("no such port", source.index, host.index, data)
             return
         if endpoint.queued_bytes and not endpoint.has_room(data):
-            self._dropped("buffer full", source.index, host.index, data)
+            self.dropped("buffer full", source.index, host.index, data)
             return
-        self.scheduler.trace.message(self.scheduler.now, b"D", source.index, host.index, data)
+        trace = self.scheduler.trace
+        if trace.is_read:
+            trace.message(self.scheduler.now, b"D", source.index, host.index, data)
+        else:
+            trace.messages += 1
         endpoint.receive(data, name)
 
     # -- faults, by the names of nodes
@@ -400,6 +396,7 @@ class DatagramTransport(asyncio.DatagramTransport):
         self._remote = remote
         self._protocol: Any = None
         self._context = copy_context()
+        self._byte_s = loop.processor.byte_s
         self._closing = False
         self.queued_bytes = 0
         self._name: SocketAddress = ("", 0)
@@ -418,12 +415,18 @@ class DatagramTransport(asyncio.DatagramTransport):
             raise ValueError("sendto() needs an address: this endpoint is not connected to one")
         if not isinstance(data, bytes):  # an endpoint's packets are more than their bytes: see gostore.sim.packets
             data = bytes(data)
-        if len(data) > DATAGRAM_BYTES_MAX:
+        size = len(data)
+        if size > DATAGRAM_BYTES_MAX:
             error = OSError(errno.EMSGSIZE, os.strerror(errno.EMSGSIZE))
             self._loop.call_soon(self._protocol.error_received, error)
             return
-        self._loop.charge(len(data))
-        self._host.net.send_datagram(self._host, self._name, target, data)
+        self._loop.debt_s += size * self._byte_s
+        net = self._host.net
+        host = net.by_address.get(target[0]) or net.find(self._host, target[0])
+        if host is None:
+            net.dropped("no such host", self._host.index, 0, data)
+        else:
+            net.send_to(host, self._host, self._name, target, data)
 
     def has_room(self, data: bytes) -> bool:
         """Whether the receive buffer takes another datagram; an empty one takes any."""
@@ -434,14 +437,14 @@ class DatagramTransport(asyncio.DatagramTransport):
         """A datagram has arrived."""
         if self._remote is not None and source != self._remote:
             return  # a connected socket only receives from its peer
-        size = len(data) + DATAGRAM_OVERHEAD_BYTES
-        self.queued_bytes += size
+        size = len(data)
+        self.queued_bytes += size + DATAGRAM_OVERHEAD_BYTES
         self._loop.post(SimHandle((self._deliver, data, source, size), self._context))
 
     def _deliver(self, data: bytes, source: SocketAddress, size: int) -> None:
-        self.queued_bytes -= size
+        self.queued_bytes -= size + DATAGRAM_OVERHEAD_BYTES
         if not self._closing:
-            self._loop.charge(len(data))
+            self._loop.debt_s += size * self._byte_s
             self._protocol.datagram_received(data, source)
 
     def set_protocol(self, protocol: Any) -> None:

@@ -1,9 +1,11 @@
 """Packets between the endpoints of one process: nobody else reads them, so they are neither parsed nor decrypted.
 
 A simulated node seals its datagrams with :class:`SharedCodec`. What travels is :class:`Enclosed`: as many bytes as the
-packet has, and beside them what a receiver with the same secret finds in them. The bytes are encrypted only if somebody
-reads them, as the hash of a trace does (:class:`~gostore.sim.trace.Trace`); otherwise they are zeros. What comes over a
-stream, which cuts it in pieces, and from anything but an endpoint is opened as in a real cluster.
+packet has, and beside them what a receiver with the same secret finds in them. What comes over a stream, which cuts it
+in pieces, and from anything but an endpoint is taken apart as in a real cluster.
+
+The bytes are encrypted only if somebody reads them, as the hash of a trace does (:class:`~gostore.sim.trace.Trace`).
+Otherwise those of a datagram are zeros, and those of a stream stay plain (:class:`_Plain`).
 
 What arrives is independent of what the sender keeps: a frame consists of bytes and numbers. Only requests are changed
 after they were sent, to send them again, and those are copied.
@@ -12,6 +14,7 @@ after they were sent, to send them again, and those are copied.
 from __future__ import annotations
 
 from copy import copy
+from hashlib import blake2b
 from typing import Any
 
 from gostore.comm.packets import PACKET_HEADER_SIZE_BYTES, Codec
@@ -21,17 +24,39 @@ from gostore.comm.wire import REQUEST, TAG_SIZE_BYTES, Frame, Identity, Packet, 
 class Enclosed(bytes):
     """A datagram with its content, for endpoints that have the cluster's id and the secret."""
 
-    cluster_id: bytes
-    secret: bytes
-    packet: Packet
+    content: tuple[bytes, bytes, Packet]
+    """The cluster's id, the secret, and the packet."""
+
+
+class _Plain:
+    """In place of a cipher: the content as it is, and a tag that only depends on the key."""
+
+    def __init__(self, head: bytes, secret: bytes) -> None:
+        self._tag = blake2b(head + secret, digest_size=TAG_SIZE_BYTES).digest()
+
+    def encrypt(self, nonce: bytes, plain: bytes, _: None) -> bytes:
+        return plain + self._tag
+
+    def opened(self, sealed: bytes | memoryview) -> bytes | memoryview:
+        if sealed[-TAG_SIZE_BYTES:] != self._tag:
+            raise ValueError("it was sealed under another key")
+        return sealed[:-TAG_SIZE_BYTES]
 
 
 class SharedCodec(Codec):
     """The packets of one endpoint in a simulated world. ``encrypts``: whether anybody reads their bytes."""
 
     def __init__(self, *arguments: Any, encrypts: bool, **options: Any) -> None:
-        super().__init__(*arguments, **options)
         self._encrypts = encrypts
+        super().__init__(*arguments, **options)
+        if not encrypts:
+            self._in_parts = []
+
+    def _key(self, head: bytes, secret: bytes) -> Any:
+        return super()._key(head, secret) if self._encrypts else _Plain(head, secret)
+
+    def _decrypt(self, key: Any, nonce: bytes | memoryview, sealed: bytes | memoryview) -> bytes | memoryview:
+        return key.opened(sealed) if type(key) is _Plain else super()._decrypt(key, nonce, sealed)
 
     def enclose(self, frame: Frame) -> Frame:
         if type(frame.data) is not bytes:
@@ -46,7 +71,6 @@ class SharedCodec(Codec):
         session: int,
         counter: int,
         frames: Any,
-        *,
         link: int = 0,
         dialect: int = 0,
     ) -> bytes:
@@ -60,20 +84,19 @@ class SharedCodec(Codec):
             for frame in frames:
                 size += frame.size_bytes
             data = Enclosed(size)
-        data.cluster_id, data.secret = self._cluster_id, self._secrets[dialect]
-        data.packet = packet = Packet(receiver, incarnation, session, counter, sender, frames)
-        packet.link = link
+        packet = Packet(receiver, incarnation, session, counter, sender, frames, link)
+        data.content = self._cluster_id, self._secrets[dialect], packet
         return data
 
     def open(self, packet: bytes | memoryview) -> Packet:
         if not isinstance(packet, Enclosed):
             return super().open(packet)
-        if packet.cluster_id != self._cluster_id:
+        cluster_id, secret, found = packet.content
+        if cluster_id != self._cluster_id:
             raise ProtocolError("foreign")
-        found = packet.packet
-        if packet.secret != self._secrets[0]:
-            if packet.secret not in self._secrets:
+        if secret != self._secrets[0]:
+            if secret not in self._secrets:
                 raise ProtocolError("tag")
             found = copy(found)
-            found.dialect = self._secrets.index(packet.secret)
+            found.dialect = self._secrets.index(secret)
         return found

@@ -13,6 +13,7 @@ from collections.abc import Callable, Hashable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, cast
 
 from gostore.check.answer import broken
@@ -314,8 +315,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         notes = Remembered(life, active=self._noting)
         if self._noting:
             self._notes.append((place.name, notes))
-        scheduler = self.sim.scheduler
-        return Noted(place.program, notes, lambda: scheduler.now)
+        return Noted(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
     def forgo_notes(self) -> None:
         """Note nothing for a recording, and no attributes for pictures. The run is the same, and faster."""

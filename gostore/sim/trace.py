@@ -29,13 +29,15 @@ class Trace:
     scheduler counts, and ``messages`` (the network's deliveries and drops) are parts of it.
     """
 
-    __slots__ = ("_hash", "_others", "buffer", "callbacks", "messages", "sink")
+    __slots__ = ("_hash", "_others", "buffer", "callbacks", "is_read", "messages", "sink")
 
     def __init__(self, sink: Callable[[str], None] | None = None, *, hashed: bool = True) -> None:
         self._hash = hashlib.sha256()
         self.buffer: bytearray | None = bytearray() if hashed else None
         """What is to be hashed; always the same object. The loops write their callbacks here."""
-        self.sink = sink
+        self.sink: Final = sink
+        self.is_read = hashed or sink is not None
+        """If not, entries are only counted."""
         self._others = 0
         self.callbacks = 0
         self.messages = 0

@@ -99,6 +99,7 @@ class Wal:
 
     def __init__(self, env: Env, config: StorageConfig, directory: str) -> None:
         self._env = env
+        self._loop = asyncio.get_running_loop()
         self._config = config
         self._files = SegmentFiles(env.disk, directory)
         self._index = LogIndex()
@@ -283,7 +284,7 @@ class Wal:
         if self._synced >= self.appended:
             return
         # A future of its own, so that cancelling one caller does not affect the others.
-        future = asyncio.get_running_loop().create_future()
+        future = self._loop.create_future()
         self.when_synced(partial(resolve, future))
         await future
 
@@ -303,7 +304,7 @@ class Wal:
         ``tell`` must not raise. If it always appends another record, other tasks hardly get a turn.
         """
         if self._failed is not None:
-            asyncio.get_running_loop().call_soon(tell, self._unusable(definite=False))
+            self._loop.call_soon(tell, self._unusable(definite=False))
         else:
             self._waiting.append((self.appended, tell))
             self._dirty.set()
@@ -371,7 +372,7 @@ class Wal:
         # After this batch the buffer is empty, so the present state of the groups is that of the log.
         full = segment.filled + size >= self._config.segment_size_bytes_max
         outlines = self._index.outlines() if full else []
-        loop = asyncio.get_running_loop()
+        loop = self._loop
         begun = loop.time()
         await self._current_file().write(parts, sync=True)
         self._settle(segment, records, size)
@@ -424,7 +425,7 @@ class Wal:
 
     def _on_idle(self) -> None:
         """Write the note now, unless more was written meanwhile."""
-        loop, due_s = asyncio.get_running_loop(), self._flushed_s + NOTE_AFTER_S
+        loop, due_s = self._loop, self._flushed_s + NOTE_AFTER_S
         self._note_timer = None
         if loop.time() < due_s:
             self._note_timer = loop.call_at(due_s, self._on_idle)

@@ -20,31 +20,39 @@ the use, and what ``memory.stat`` calls the cached files in it, which the kernel
 def free_bytes(system: Path = Path("/")) -> int:
     """Memory that this machine and this container still have; a lot where neither tells."""
     found = [1 << 62]
-    with contextlib.suppress(OSError, ValueError, StopIteration):
-        lines = (system / "proc/meminfo").read_text().splitlines()
-        found.append(int(next(line for line in lines if line.startswith("MemAvailable")).split()[1]) << 10)
+    with contextlib.suppress(OSError, ValueError, IndexError):
+        found.append(int(_text(f"{system}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
     for folder in _groups(system):
         for top, limit, used, cached in _CGROUPS:
             with contextlib.suppress(OSError, ValueError):
-                group = system / top / folder
-                free = int((group / limit).read_text()) - int((group / used).read_text())
-                found.append(free + _cached_bytes(group / "memory.stat", cached))
+                group = f"{system}/{top}/{folder}"
+                free = int(_text(f"{group}/{limit}")) - int(_text(f"{group}/{used}"))
+                if free < min(found):
+                    found.append(free + _cached_bytes(f"{group}/memory.stat", cached))
     return max(0, min(found))
 
 
-def _groups(system: Path) -> dict[Path, None]:
+def _text(file: str) -> str:
+    """Without pathlib, which takes three times as long: each simulation of a protocol comes here."""
+    with open(file, "rb", buffering=0) as opened:
+        return opened.readall().decode(errors="replace")
+
+
+def _groups(system: Path) -> dict[str, None]:
     """The control groups of this process, each of which may have a limit; a container's own is the topmost."""
-    found = {Path(): None}
+    found = {"": None}
     with contextlib.suppress(OSError):
-        for line in (system / "proc/self/cgroup").read_text().splitlines():
-            path = Path(line.split(":", 2)[-1].lstrip("/"))
-            found |= dict.fromkeys([path, *path.parents])
+        for line in _text(f"{system}/proc/self/cgroup").splitlines():
+            path = line.split(":", 2)[-1].strip("/")
+            while path:
+                found[path] = None
+                path = path.rpartition("/")[0]
     return found
 
 
-def _cached_bytes(file: Path, names: tuple[str, ...]) -> int:
+def _cached_bytes(file: str, names: tuple[str, ...]) -> int:
     try:
-        counts = dict(line.split() for line in file.read_text().splitlines())
+        counts = dict(line.split() for line in _text(file).splitlines())
         return sum(int(counts.get(name, 0)) for name in names)
     except (OSError, ValueError):
         return 0

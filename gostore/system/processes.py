@@ -9,8 +9,14 @@ import sys
 from pathlib import Path
 from typing import Final
 
+if sys.platform == "linux":
+    from time import clock_gettime  # now: a simulation replaces it while it steps
+
 STAT_BYTES_MAX: Final = 4096
 """Several times the longest line of ``/proc/PID/stat``."""
+
+_SCHEDULED: Final = 2
+"""Of the clocks that Linux has for each process, the one that counts how long it has run."""
 
 _QUOTAS: Final = (("cpu.max",), ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"))
 """Files of a container with the processor time that it may use in a period, and that period; in both versions of
@@ -53,6 +59,9 @@ def stat_of(process: int | str) -> list[str]:
 
 def processor_s(pid: int) -> float | None:
     """Processor time of a process; None if it has ended, and where the system does not tell."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):  # a sandbox may lack such clocks
+            return clock_gettime(~pid << 3 | _SCHEDULED)  # as clock_getcpuclockid(3), which Python does not offer
     stat = stat_of(pid)
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK") if stat else None
 

@@ -17,7 +17,8 @@ def packet(sender: Node, to: Peer, frame: Frame, incarnation: int = 0, session: 
     """A packet of ``sender`` as it would send it."""
     outbox: Any = sender.endpoint._outbox
     to.incarnation, to.conversation.session = incarnation, session
-    return b"".join(outbox._packet(sender.endpoint._codec.seal, to, [frame.encode()], stream=False))
+    link, counter = to.link or outbox._link(to), to.next_datagram()
+    return outbox._codec.datagram(outbox.identity, to.encoded, incarnation, session, counter, [frame.encode()], link)
 
 
 def arrives(at: Node, data: bytes) -> bool:
@@ -43,7 +44,7 @@ def test_a_late_request_for_a_former_life_ends_no_calls(run_net: Run) -> None:
         assert known.conversation.session == session  # both lives have counted up to the same
         assert arrives(again, packet(a, late, Frame(REQUEST, 1, b"echo.echo"), incarnation=1, session=session))
         assert again.statistic("refused") == refused + 1
-        known._counters = list(late.counters)
+        known._datagrams, known._on_streams = late.counters
         await a.endpoint.call("b", "echo", "echo", 3)
         again.echo.gate.set()
         assert (await held).value == "k"

@@ -420,9 +420,8 @@ def snapshot_loses_the_rest() -> Any:
 
 @bug("consensus.log", "a configuration is in force when it is committed, not when it is in the log", dense("kill"))
 def configuration_in_force_late() -> Any:
-    return patch.object(
-        RaftLog, "configuration", property(lambda self: self.configuration_at(max(self.committed, self.start.index)))
-    )
+    late = property(lambda self: self.configuration_at(max(self.committed, self.start.index)), lambda self, made: None)
+    return patch.object(RaftLog, "configuration", late, create=True)
 
 
 # cls

@@ -229,7 +229,7 @@ class ClsService:
 
     def address(self, name: str) -> Address | None:
         """The latest known address of a member, for comm; ``None`` for unknown nodes and those that have left."""
-        member = self.view.members.get(name)
+        member = self._state.view.members.get(name)
         return member.address if member is not None and member.state is not NodeState.LEFT else None
 
     def suspected(self) -> list[str]:

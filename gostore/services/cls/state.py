@@ -47,6 +47,7 @@ class State:
     ) -> None:
         self.env = env
         self.name = env.name
+        self.now_s = asyncio.get_running_loop().time
         self.endpoint = endpoint
         self.groups = groups
         self.config = config
@@ -72,9 +73,6 @@ class State:
         """What is restored from a snapshot while the group is opened is no news: the node does not run yet."""
         if self.running:
             self._committed(event, view)
-
-    def now_s(self) -> float:
-        return asyncio.get_running_loop().time()
 
     # this node
 

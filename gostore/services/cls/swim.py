@@ -52,6 +52,7 @@ from typing import Any, Final
 
 from gostore.core.pace import Pace
 from gostore.core.ports import Rng
+from gostore.core.record import record
 
 ALIVE: Final = "alive"
 SUSPECT: Final = "suspect"
@@ -178,7 +179,7 @@ PROFILES: Final[dict[str, SwimTunables]] = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Rumour:
     """A report about a member. ``status``: alive or suspect. ``by``: the members whose own probes failed."""
 
@@ -201,7 +202,7 @@ class Rumour:
         raise ValueError(f"not a rumour: {wire!r:.100}")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Message:
     """``seq``: chosen by the sender of the ping, and returned in the answer. ``target``: of a ping_req."""
 
@@ -211,7 +212,7 @@ class Message:
     rumours: tuple[Rumour, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Send:
     to: str
     message: Message

@@ -36,12 +36,14 @@ def plan(view: View, owners: tuple[str, ...], voters: Sequence[str]) -> tuple[st
     if not owners:
         return tuple(voters)
     places = view.rings[GLOBAL_RING].replicas - len(owners)
+    if places <= 0:
+        return owners
     kept = [
         name
         for name in voters
         if name not in owners and (member := view.members.get(name)) is not None and member.state in KEPT
     ]
-    return (*owners, *kept[: max(0, places)])
+    return (*owners, *kept[:places])
 
 
 def can_go_on(view: View, voters: Sequence[str]) -> bool:

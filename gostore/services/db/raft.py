@@ -64,7 +64,7 @@ class RaftReplication:
         self._group.on_change = self._on_change
         self._owners: tuple[str, ...] = ()
         self._leader: str | None = None  # the latest known leader
-        self._lives: dict[str, int] = {}  # the incarnations of the online members
+        self._view: View | None = None  # the latest
         self._look = asyncio.Event()
         self._viewed = asyncio.Event()
         self._served = 0  # the latest term in which the machine was told that it serves
@@ -93,10 +93,12 @@ class RaftReplication:
 
     def _meet_again(self, view: View) -> None:
         """Members that have started again lack what was on its way to them."""
-        lives, self._lives = self._lives, {name: view.members[name].incarnation for name in view.online}
-        for name, life in self._lives.items():
-            if lives.get(name) != life:
-                self._group.returned(name)
+        before, self._view = self._view, view
+        if self._group.role == LEADER:
+            lives = {} if before is None else {name: before.members[name].incarnation for name in before.online}
+            for name in view.online:
+                if lives.get(name) != view.members[name].incarnation:
+                    self._group.returned(name)
 
     def _begin(self, view: View) -> None:
         if self._group.begun or not view.founders:
@@ -117,12 +119,12 @@ class RaftReplication:
 
     def _on_change(self) -> None:
         raft = self._group
-        if raft.leader not in (None, self._leader):
-            self._leader = raft.leader
-            self._shard.on_leader(raft.leader)
+        if (leader := raft.leader) is not None and leader != self._leader:
+            self._leader = leader
+            self._shard.on_leader(leader)
         if raft.serves:
-            if self._served != raft.status.term:
-                self._served = raft.status.term
+            if self._served != raft.term:
+                self._served = raft.term
                 self._shard.machine.serving()
             self._publish()
         if raft.dismissed:
@@ -134,7 +136,7 @@ class RaftReplication:
         events, raft = self._shard.env.events, self._group
         if events.active and raft.settled:
             events.publish(
-                "shard_primary", shard=self._shard.shard, generation=raft.status.term,
+                "shard_primary", shard=self._shard.shard, generation=raft.term,
                 replicas=[self._shard.name, *(n for n in raft.configuration.voters if n != self._shard.name)],
             )  # fmt: skip
 
@@ -187,7 +189,7 @@ class RaftReplication:
                 await raft.read_barrier(self._now_s() + ASK_TIMEOUT_S)
             if not (raft.serves and raft.settled):  # also if a change has begun meanwhile, which may never be committed
                 return Reply([raft.leader, 0, []])
-            return Reply([raft.leader, raft.status.term, list(raft.configuration.members)])
+            return Reply([raft.leader, raft.term, list(raft.configuration.members)])
         raise BadRequest(f"shard {self._shard.shard}: not a message of raft: {message!r:.100}")
 
     # moving replicas
@@ -276,7 +278,7 @@ class RaftReplication:
 
     def _is_former(self) -> bool:
         """Whether this node has a copy but is off the ring, and does not lead."""
-        return self._holds() and self._shard.name not in self._owners and self._group.role != LEADER
+        return self._shard.name not in self._owners and self._group.role != LEADER and self._holds()
 
     def _retire_if_former(self) -> None:
         if self._is_former() and not self._retiring:
@@ -362,7 +364,7 @@ class RaftReplication:
             self._shard.shard,
             role,
             raft.leader,
-            raft.status.term,
+            raft.term,
             configuration.voters,
             planned,
             raft.last.index,

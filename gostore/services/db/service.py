@@ -130,7 +130,7 @@ class DbService:
     def _check_disk(self, wal: Wal, config: NodeConfig) -> None:
         """Raises ``ConfigError`` if another policy wrote the log: with this one, the database would look empty."""
         mine = config.db.replication
-        former = any(holds(wal, group) for group in FORMER_GROUPS)
+        former = any(holds(wal, group) for group in wal.groups() if group in FORMER_GROUPS)
         if former and mine == "primary_backup":
             raise ConfigError(
                 f"the data of {self._env.name} were written by primary_backup of an earlier release: stop all nodes, "
@@ -513,7 +513,7 @@ class DbService:
 
     def status(self) -> dict[str, Any]:
         """``leads``, ``holds``: numbers of shards. ``unsettled``: problems that should pass. Sends no message."""
-        statuses = [shard.status() for shard in self._shards]
+        statuses = [shard.replication.status() for shard in self._shards if shard.replication.role != "idle"]
         leads = [status.shard for status in statuses if status.role == "primary"]
         holds = [status.shard for status in statuses if status.role != "idle"]
         unsettled = []
