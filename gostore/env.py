@@ -129,7 +129,7 @@ class Env:
         self.hlc = self.stamps(self.clock)
         self.events = Events(
             self.name,
-            stamp=lambda: self.hlc.peek(self.wall_ms()),
+            stamp=self.hlc.now,
             time_s=lambda: asyncio.get_running_loop().time(),
         )
         self.tasks = Tasks(self.name, self._task_failed)

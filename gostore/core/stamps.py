@@ -62,6 +62,10 @@ class NodeStamps(HybridClock):
         super().__init__()
         self._clock = clock
 
+    def now(self) -> int:
+        """:meth:`peek` now."""
+        return self.peek(int(self._clock.wall_s() * 1000))
+
     def sent(self) -> int:
         """:meth:`tick` now."""
         return self.tick(int(self._clock.wall_s() * 1000))

@@ -6,8 +6,6 @@ that two processes would do the same work twice.
 
 from __future__ import annotations
 
-import contextlib
-import gc
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -33,6 +31,7 @@ from gostore.explore.result import Exploration
 from gostore.explore.search import Failure, Invariant, Search, seen_outside
 from gostore.explore.setup import Setup, setup
 from gostore.explore.world import Budget, Rules
+from gostore.system.garbage import fewer_collections
 from gostore.system.watched import StatusLine, is_watched
 from gostore.usercode.bounds import MEMORY_BYTES_MAX, Bounds, data_bytes, lift
 from gostore.viz.scene import plural
@@ -77,9 +76,6 @@ LOOK_S: Final = 0.1
 
 SMALL_BYTES: Final = 1 << 26
 """A search that has taken less is not why a callback gets no memory."""
-
-COLLECTED_AFTER: Final = 50_000
-"""New objects, before garbage is looked for."""
 
 AnySearch = Search | PlainSearch
 
@@ -133,21 +129,10 @@ def search(
     start = getattr(start, "cluster", start)  # of a repeated run
     found = setup(protocol, nodes, ask=ask, check=check, others=others, channels=channels, peek=peek, start=start)
     course = _Course(found, Budget(timers, crashes), always, begun + limit_s, worlds_max)
-    with Bounds(nodes).applied(), _fewer_collections():
+    with Bounds(nodes).applied(), fewer_collections():
         result = found.settled(course.run)
     result.wall_s = time.monotonic() - begun
     return result
-
-
-@contextlib.contextmanager
-def _fewer_collections() -> Iterator[None]:
-    """Looking for garbage among millions of numbers would take a fifth of the time."""
-    usual = gc.get_threshold()
-    gc.set_threshold(max(usual[0], COLLECTED_AFTER) if usual[0] else 0, *usual[1:])
-    try:
-        yield
-    finally:
-        gc.set_threshold(*usual)
 
 
 def has_no_effect(rules: Rules) -> bool:

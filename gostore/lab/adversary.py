@@ -18,6 +18,7 @@ from gostore.core.errors import Timeout
 from gostore.lab.remote import RemoteProgram, Student
 from gostore.protocol.node import Core
 from gostore.sim.links import Link
+from gostore.usercode.clocks import Clock
 
 CLOCKS_S: Final = 60.0
 """Clocks differ by up to so much."""
@@ -148,7 +149,8 @@ class OtherClocks(RemoteProgram):
 
     def core(self, name: str, peers: tuple[str, ...], *, clock: Callable[[], float], **more: Any) -> Core:
         ahead_s = self._ahead_s.setdefault(name, self._rng.uniform(0.0, CLOCKS_S))
-        return super().core(name, peers, clock=lambda: clock() + ahead_s, **more)
+        wall_s = Clock.of(clock).wall_s
+        return super().core(name, peers, clock=lambda: wall_s() + ahead_s, **more)
 
 
 async def two_stand(cluster: Any) -> None:

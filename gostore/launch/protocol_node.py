@@ -156,7 +156,7 @@ class ProtocolNode(Stoppable):
         # Times in the journal count from the cluster's start, as in a simulation.
         env.events = Events(
             env.name,
-            stamp=lambda: env.hlc.peek(env.wall_ms()),
+            stamp=env.hlc.now,
             time_s=lambda: time.monotonic() - self._begun_s,
         )
         self.life = await begin_life(env.disk)

@@ -38,7 +38,7 @@ LABEL_CHARACTERS: Final = 40
 _NUMBERS: Final = (int, float)
 _FOREVER: Final = math.inf
 
-_new: Final = tuple.__new__
+new_action: Final = tuple.__new__
 """Makes the frequent actions in half the time that a call of their classes takes."""
 
 
@@ -137,7 +137,7 @@ class Me:
         label = message.get("type") if type(message) is dict else None
         if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
             label = label_of(message)
-        action = _new(Send, (to, label, pack(message)))
+        action = new_action(Send, (to, label, pack(message)))
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do_later(action)
         else:
@@ -149,7 +149,7 @@ class Me:
         if not number or not 0 <= seconds < _FOREVER:
             raise ValueError(f"timer({name!r}, {seconds!r}): expected seconds, 0 or more")
         hash(name)
-        self._core.do(_new(SetTimer, (name, float(seconds))))
+        self._core.do(new_action(SetTimer, (name, float(seconds))))
 
     def cancel(self, name: Hashable) -> None:
         """Forget a timer; one that is not set is no error."""

@@ -148,9 +148,11 @@ class Noted:
         )  # fmt: skip
 
         def did(actions: list[Action]) -> list[Action]:
-            if actions or reads:
-                add((DID, summed(actions, core), tuple(reads[: READS_MAX + 1]) if reads else ()))
+            if reads:
+                add((DID, summed(actions, core), tuple(reads[: READS_MAX + 1])))
                 reads.clear()
+            elif actions:
+                add((DID, summed(actions, core), ()))
             return actions
 
         def on_message(sender: str, data: bytes) -> list[Action]:

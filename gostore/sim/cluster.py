@@ -133,7 +133,7 @@ class SimCluster(SimulatedCluster, Testbed):
             self._settings["policies"] = checked_policies(policies)
         self._codec = partial(SharedCodec, encrypts=options.hashed)
         self._machines: dict[str, Machine] = {}
-        self._copies = Copies(self.sim, self._codec)
+        self._copies = Copies(self.sim)
         self.faults = SimFaults(self)
         for number in range(1, nodes + 1):
             self._add_machine(f"n{number}", {})

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from gostore.core.errors import GoStoreError
 from gostore.env import Env
@@ -28,9 +28,8 @@ def secret_of_copy(secret: str) -> str:
 class Copies:
     """The copies of one cluster; at most one runs at a time."""
 
-    def __init__(self, world: World, codec: Callable[..., Any]) -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
-        self._codec = codec
         self._running: list[str] = []
         self._made = 0
 
@@ -43,7 +42,6 @@ class Copies:
         self._running = list(names.values())
         for name, host in hosts.items():
             join = tuple(f"{other.address}:{port}" for other in hosts.values() if other is not host)
-            host.env.codec = self._codec
             host.disk.copy(self._world.node(name).disk)
             host.spawn(_serve(host, machines[name], join), name=name)
 
@@ -65,7 +63,6 @@ async def _serve(host: SimNode, machine: Machine, join: tuple[str, ...]) -> None
         host.env.log,
         entropy=host.env.entropy,
         python=host.env.python,
-        codec=host.env.codec,
     )
     app = Node(config, env)
     host.loop.hold((env, app))

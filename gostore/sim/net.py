@@ -144,6 +144,7 @@ class Network:
         self.links = Links(self.config.link)
         self.hosts: dict[str, Host] = {}
         self.by_address: dict[str, Host] = {}
+        self.in_order: list[Host] = []
         self.drops: dict[str, int] = {}
         self.on_drop: Callable[[str, int, int, bytes], None] | None = None
         """Told of every lost datagram: reason, index of the sender and of the target (0: none), data."""
@@ -168,6 +169,7 @@ class Network:
             raise ValueError("the network is full: it has 65,535 addresses")
         host = Host(self, name, index, f"10.0.{index >> 8}.{index & 255}")
         self.hosts[name] = self.by_address[host.address] = host
+        self.in_order.append(host)
         return host
 
     # -- names

@@ -32,15 +32,11 @@ class _Plain:
     """In place of a cipher: the content as it is, and a tag that only depends on the key."""
 
     def __init__(self, head: bytes, secret: bytes) -> None:
-        self._tag = blake2b(head + secret, digest_size=TAG_SIZE_BYTES).digest()
+        self.made_of = head, secret
+        self.tag = blake2b(head + secret, digest_size=TAG_SIZE_BYTES).digest()
 
     def encrypt(self, nonce: bytes, plain: bytes, _: None) -> bytes:
-        return plain + self._tag
-
-    def opened(self, sealed: bytes | memoryview) -> bytes | memoryview:
-        if sealed[-TAG_SIZE_BYTES:] != self._tag:
-            raise ValueError("it was sealed under another key")
-        return sealed[:-TAG_SIZE_BYTES]
+        return plain + self.tag
 
 
 class SharedCodec(Codec):
@@ -56,7 +52,11 @@ class SharedCodec(Codec):
         return super()._key(head, secret) if self._encrypts else _Plain(head, secret)
 
     def _decrypt(self, key: Any, nonce: bytes | memoryview, sealed: bytes | memoryview) -> bytes | memoryview:
-        return key.opened(sealed) if type(key) is _Plain else super()._decrypt(key, nonce, sealed)
+        if type(key) is _Plain:
+            if sealed[-TAG_SIZE_BYTES:] == key.tag:
+                return sealed[:-TAG_SIZE_BYTES]
+            key = super()._key(*key.made_of)  # its sender encrypts, or has another secret
+        return super()._decrypt(key, nonce, sealed)
 
     def enclose(self, frame: Frame) -> Frame:
         if type(frame.data) is not bytes:

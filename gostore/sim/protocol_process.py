@@ -96,7 +96,7 @@ class _Events(Events, Postmark):
     __slots__ = ("_add", "_clock", "_env", "_scheduler")
 
     def __init__(self, env: Env, scheduler: Scheduler, journal: Journal) -> None:
-        Events.__init__(self, env.name, stamp=lambda: env.hlc.peek(env.wall_ms()), time_s=lambda: scheduler.now)
+        Events.__init__(self, env.name, stamp=env.hlc.now, time_s=lambda: scheduler.now)
         Postmark.__init__(self, env)
         self._scheduler = scheduler
         self._clock = env.hlc
@@ -129,13 +129,16 @@ class Process:
             cluster.wire_of(self._place, node).start()
 
 
+Parts = tuple[int, int, float, str, bytes]
+
+
 class Letter(bytes):
     """A message in the simulated network. Its parts are kept beside the bytes, so the receiver does not unpack them.
 
     ``parts``: the sender's number of the message, its stamp, when it was sent, its label and its packed value.
     """
 
-    parts: tuple[int, int, float, str, bytes]
+    parts: Parts
 
 
 class NodeWire:
@@ -237,13 +240,14 @@ class NodeWire:
         return size <= self._net.config.receive_buffer_bytes
 
     def receive(self, data: Letter, source: SocketAddress) -> None:
-        self.queued_bytes += len(data) + DATAGRAM_OVERHEAD_BYTES
+        size = len(data) + DATAGRAM_OVERHEAD_BYTES
+        self.queued_bytes += size
         # Each has a callback of its own: an interrupt of the program loses at most the message that it meets.
-        self._loop.post(PlainHandle((self._take, data, source), self._context))
+        self._loop.post(PlainHandle((self._take, data.parts, source, size), self._context))
 
-    def _take(self, data: Letter, source: SocketAddress) -> None:
-        self.queued_bytes -= len(data) + DATAGRAM_OVERHEAD_BYTES
-        number, stamp, sent_s, label, value = data.parts
+    def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
+        self.queued_bytes -= size
+        number, stamp, sent_s, label, value = parts
         sender = self._net.by_address[source[0]].name
         self._noted.number = number
         self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)

@@ -442,7 +442,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 self.sim.scheduler.fail(error)
 
     def _on_drop(self, reason: str, source: int, target: int, data: bytes) -> None:
-        hosts = list(self.sim.net.hosts.values())
+        hosts = self.sim.net.in_order
         sender = hosts[source - 1].name
         number = cast(Letter, data).parts[0]
         self.sim.node(sender).env.events.publish(

@@ -7,16 +7,18 @@ from collections.abc import Callable
 from typing import Final
 
 LENGTH: Final = struct.Struct("<I")
+_LENGTH_BYTES: Final = LENGTH.size
 
 _AHEAD_BYTES: Final = 1 << 12
 """What :func:`receive_only` asks for at first. Most messages are shorter."""
 
 
-def send(write: Callable[[memoryview], int | None], data: bytes) -> None:
+def send(write: Callable[[bytes | memoryview], int | None], data: bytes) -> None:
     """``write`` takes a part of what it is given, and returns how much: that of a file, ``send`` of a socket."""
-    view = memoryview(LENGTH.pack(len(data)) + data)
-    while view:
-        view = view[write(view) or 0 :]
+    whole = LENGTH.pack(len(data)) + data
+    written = write(whole) or 0
+    while written < len(whole):
+        written += write(memoryview(whole)[written:]) or 0
 
 
 def receive(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> bytes:
@@ -24,7 +26,7 @@ def receive(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> byte
 
     Raises ``EOFError`` at the end, and ``ValueError`` for a message that is longer than allowed.
     """
-    return _rest(read, _exactly(read, LENGTH.size), size_bytes_max)
+    return _rest(read, _exactly(read, _LENGTH_BYTES), size_bytes_max)
 
 
 def receive_only(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> bytes:
@@ -33,8 +35,11 @@ def receive_only(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) ->
     Raises ``ValueError``, too, if more has arrived than the message.
     """
     begun = read(_AHEAD_BYTES)
-    if len(begun) < LENGTH.size:
-        begun += _exactly(read, LENGTH.size - len(begun))
+    size = len(begun) - _LENGTH_BYTES
+    if size < 0:
+        begun += _exactly(read, -size)
+    elif size == LENGTH.unpack_from(begun)[0] <= size_bytes_max:
+        return begun[_LENGTH_BYTES:]
     return _rest(read, begun, size_bytes_max)
 
 
@@ -43,7 +48,7 @@ def _rest(read: Callable[[int], bytes], begun: bytes, size_bytes_max: int) -> by
     (size,) = LENGTH.unpack_from(begun)
     if size > size_bytes_max:
         raise ValueError(f"a message of {size:,} bytes; at most {size_bytes_max:,} are read")
-    data = begun[LENGTH.size :]
+    data = begun[_LENGTH_BYTES:]
     if len(data) > size:
         raise ValueError(f"a message of {size:,} bytes, and {len(data) - size:,} more after it")
     return data if len(data) == size else data + _exactly(read, size - len(data))

@@ -60,7 +60,7 @@ def stat_of(process: int | str) -> list[str]:
 def processor_s(pid: int) -> float | None:
     """Processor time of a process; None if it has ended, and where the system does not tell."""
     if sys.platform == "linux":
-        with contextlib.suppress(OSError):  # a sandbox may lack such clocks
+        with contextlib.suppress(OSError, OverflowError):  # a sandbox may lack such clocks
             return clock_gettime(~pid << 3 | _SCHEDULED)  # as clock_getcpuclockid(3), which Python does not offer
     stat = stat_of(pid)
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK") if stat else None

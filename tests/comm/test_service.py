@@ -8,6 +8,7 @@ import pytest
 
 from gostore.comm import Call, remote, service
 from gostore.comm.service import Function, functions_of
+from gostore.comm.wire import pack
 from gostore.core.errors import BadRequest
 
 
@@ -73,6 +74,15 @@ def test_a_bad_argument_is_named(at: int, value: Any, says: str) -> None:
 def test_a_wrong_number_of_arguments_shows_the_signature(arguments: list[Any]) -> None:
     with pytest.raises(BadRequest, match=r"all.f takes \(a: int, b: float"):
         function().check(arguments)
+
+
+def test_arguments_that_fit_do_not_let_others_through() -> None:
+    checked, good = function(), [1, 2.0, None, [1], {"k": 1}, "any", True]
+    for _ in range(2):
+        assert checked.arguments(pack(good)) == good
+        for body in (pack([True, *good[1:]]), pack(good[:-1]), pack({"a": 1}), pack(None), b"\xc1"):
+            with pytest.raises(BadRequest):
+                checked.arguments(body)
 
 
 def test_arguments_must_be_a_list() -> None:

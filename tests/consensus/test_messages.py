@@ -138,6 +138,13 @@ MEMBERS = [["a"], [], []]
         [Chunk.TAG, 2, 0, [5, 1], MEMBERS, 0, b"x", True],
         [Chunk.TAG, 2, 0, [5, 1], MEMBERS, 0, bytes(CHUNK_SIZE_BYTES_MAX + 1), False],
         [ReadReply.TAG, 1, 1, False],
+        [Heartbeat.TAG, 1, -1, 1, False],
+        [Heartbeat.TAG, 1, 1, NUMBER_MAX + 1, False],
+        [Heartbeat.TAG, 1, 1, True, False],
+        [Heartbeat.TAG, 1, 1, 1, 0],
+        [HeartbeatReply.TAG, 1, -1, False],
+        [HeartbeatReply.TAG, 1.0, 1, False],
+        [HeartbeatReply.TAG, 1, 1, None],
     ],
 )
 def test_what_no_working_replica_sends_is_refused(wire: Any) -> None:

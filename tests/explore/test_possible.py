@@ -46,13 +46,13 @@ class Observer:
     def __init__(self, patch, nodes):
         self.seen, self.nodes, self.left, self.looks = set(), nodes, 0, 0
         self.ended = False
-        fire = Driver.fire
+        expire = Driver._expire
 
         def counted(driver, name):
             self.left -= 1
-            fire(driver, name)
+            expire(driver, name)
 
-        patch.setattr(Driver, "fire", counted)
+        patch.setattr(Driver, "_expire", counted)
 
     def look(self, apps):
         self.looks += 1

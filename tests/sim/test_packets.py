@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.comm.packets import Codec
+from gostore.comm.packets import IN_PARTS_FROM_BYTES, Codec
 from gostore.comm.wire import CAST, REQUEST, Frame, Identity, Packet, ProtocolError
 from gostore.core.address import Address
 from gostore.experiments.simulation import run_seed
@@ -44,6 +44,23 @@ def test_only_who_has_the_secret_opens_a_shared_packet() -> None:
         codec("c", SECRET).open(packet)
     with pytest.raises(ProtocolError, match="foreign"):
         codec("d", FORMER).open(packet)
+
+
+@pytest.mark.parametrize("size", [10, IN_PARTS_FROM_BYTES])
+def test_a_stream_without_a_reader_stays_plain_and_still_needs_the_secret(size: int) -> None:
+    def codec(secret: str, former: str = "") -> SharedCodec:
+        return SharedCodec("c", secret, bytes(16), former_secret=former, encrypts=False)
+
+    frame, real = Frame(REQUEST, 3, b"a.b", b"body", b"x" * size), Codec("c", FORMER, bytes(16))
+    plain, encrypted = (
+        b"".join(one.seal(ME, b"n2", 8, 1, 2, [frame.encode(), frame.data], link=4)) for one in (codec(FORMER), real)
+    )
+    assert frame.data in plain
+    assert len(plain) == len(encrypted)
+    assert fields(codec(FORMER).open(memoryview(plain))) == fields(real.open(encrypted))
+    assert codec(SECRET, FORMER).open(plain).dialect == 1
+    with pytest.raises(ProtocolError, match="tag"):
+        codec(SECRET).open(plain)
 
 
 def test_a_run_is_the_same_without_a_hash() -> None:

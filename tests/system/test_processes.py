@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 
 import pytest
@@ -46,5 +47,5 @@ def test_processors_that_others_use_are_not_free(system: Path, running: int, fre
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs Linux")
 def test_the_state_of_a_process_is_read() -> None:
     assert int(stat_of(os.getpid())[1]) == os.getppid()
-    assert processor_s(os.getpid()) > 0
+    assert time.process_time() <= processor_s(os.getpid()) + 0.05 <= time.process_time() + 0.1  # or in whole ticks
     assert processor_s(2**30) is None

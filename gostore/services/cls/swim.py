@@ -52,7 +52,6 @@ from typing import Any, Final
 
 from gostore.core.pace import Pace
 from gostore.core.ports import Rng
-from gostore.core.record import record
 
 ALIVE: Final = "alive"
 SUSPECT: Final = "suspect"
@@ -179,7 +178,7 @@ PROFILES: Final[dict[str, SwimTunables]] = {
 }
 
 
-@record
+@dataclass(frozen=True, slots=True)
 class Rumour:
     """A report about a member. ``status``: alive or suspect. ``by``: the members whose own probes failed."""
 
@@ -202,7 +201,7 @@ class Rumour:
         raise ValueError(f"not a rumour: {wire!r:.100}")
 
 
-@record
+@dataclass(frozen=True, slots=True)
 class Message:
     """``seq``: chosen by the sender of the ping, and returned in the answer. ``target``: of a ping_req."""
 
@@ -212,7 +211,7 @@ class Message:
     rumours: tuple[Rumour, ...] = ()
 
 
-@record
+@dataclass(frozen=True, slots=True)
 class Send:
     to: str
     message: Message

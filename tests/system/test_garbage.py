@@ -1,0 +1,48 @@
+"""Work that tells the garbage collector what to look at leaves it as it was."""
+
+from __future__ import annotations
+
+import gc
+import subprocess
+import sys
+
+from gostore.system.garbage import COLLECTED_AFTER, FROZEN_BY_PYTHON_MAX, fewer_collections, only_new_garbage
+
+# In a process of its own: the tests have set their objects aside for good.
+CYCLES = """
+import gc, weakref
+from gostore.system.garbage import only_new_garbage
+
+class Cycle:
+    def __init__(self):
+        self.me = self
+
+old = Cycle()
+try:
+    with only_new_garbage():
+        new, old = weakref.ref(Cycle()), weakref.ref(old)
+        raise KeyboardInterrupt
+except KeyboardInterrupt:
+    print(new() is None, old() is None, gc.get_freeze_count() < 1000)
+gc.collect()
+print(old() is None)
+"""
+
+
+def test_new_garbage_is_freed_at_the_end_and_older_garbage_later() -> None:
+    done = subprocess.run([sys.executable, "-c", CYCLES], capture_output=True, text=True, check=True, timeout=60)
+    assert done.stdout.split() == ["True", "False", "True", "True"]
+
+
+def test_what_the_program_has_set_aside_stays_there() -> None:
+    gc.freeze()
+    with only_new_garbage():
+        pass
+    assert gc.get_freeze_count() > FROZEN_BY_PYTHON_MAX
+
+
+def test_collections_are_rare_only_meanwhile() -> None:
+    usual = gc.get_threshold()
+    with fewer_collections():
+        assert gc.get_threshold()[0] == COLLECTED_AFTER
+    assert gc.get_threshold() == usual
