@@ -15,7 +15,7 @@ is truncated. A change that touches only learners decides nothing and is one ent
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import lru_cache
 from itertools import repeat
 from typing import Any, Final
@@ -37,8 +37,19 @@ def _majority(voters: Iterable[str], numbers: Mapping[str, int]) -> int:
     return reached[(len(reached) - 1) // 2]
 
 
+class _Derived:
+    """What follows from the fields of a configuration, and is asked for with most messages."""
+
+    __slots__ = ("joint", "members")
+
+    members: tuple[str, ...]
+    """Everybody, each once: voters, those who were, learners."""
+    joint: bool
+    """Whether a change is under way."""
+
+
 @dataclass(frozen=True, slots=True)
-class Configuration:
+class Configuration(_Derived):
     """``voters`` decide; ``learners`` only follow. ``outgoing``: the voters before, while a change is under way.
 
     The order of the names is kept: it is the caller's order of preference. One that is voter before and learner after
@@ -48,10 +59,6 @@ class Configuration:
     voters: tuple[str, ...] = ()
     learners: tuple[str, ...] = ()
     outgoing: tuple[str, ...] = ()
-    members: tuple[str, ...] = field(init=False, repr=False, compare=False)
-    """Everybody, each once: voters, those who were, learners."""
-    joint: bool = field(init=False, repr=False, compare=False)
-    """Whether a change is under way."""
 
     def __post_init__(self) -> None:
         """Raises ``ValueError`` when a name is twice where it can be once, or there are too many."""
@@ -64,6 +71,9 @@ class Configuration:
             raise ValueError(f"{len(self.members)} members; at most {MEMBERS_MAX}")
         if not self.voters and (self.learners or self.outgoing):
             raise ValueError("a group without voters cannot decide anything")
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.voters, self.learners, self.outgoing)
 
     def is_voter(self, name: str) -> bool:
         """Whether its vote counts, in either half."""
@@ -116,14 +126,18 @@ class Configuration:
         return payload
 
     @staticmethod
-    @lru_cache(maxsize=UNPACKED_MAX)
     def unpack(payload: bytes) -> Configuration:
         """Raises ``ValueError`` on anything that :meth:`pack` did not make."""
-        try:
-            wire = msgpack.unpackb(payload)
-        except Exception as error:
-            raise ValueError(f"not a configuration: {payload!r:.100}") from error
-        return Configuration.from_wire(wire)
+        return _unpacked(bytes(payload))
+
+
+@lru_cache(maxsize=UNPACKED_MAX)
+def _unpacked(payload: bytes) -> Configuration:
+    try:
+        wire = msgpack.unpackb(payload)
+    except Exception as error:
+        raise ValueError(f"not a configuration: {payload!r:.100}") from error
+    return Configuration.from_wire(wire)
 
 
 NOBODY: Final = Configuration()

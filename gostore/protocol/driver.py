@@ -253,7 +253,7 @@ class Driver:
         self._do(self.core.timer(name))
 
     def _expire(self, name: Hashable) -> None:
-        del self._timers[name]
+        self._timers.pop(name, None)  # the class may have changed a name that is an object
         self._do(self.core.timer(name))
 
     async def write(self, data: bytes) -> None:

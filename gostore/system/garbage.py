@@ -34,10 +34,9 @@ def only_new_garbage() -> Iterator[None]:
     if gc.get_freeze_count() > FROZEN_BY_PYTHON_MAX:
         yield
         return
-    gc.collect(1)  # what is set aside counts as old afterwards, and waits long for its turn
+    gc.collect()  # or garbage of the time before would be set aside again and again
     gc.freeze()
     try:
         yield
     finally:
-        gc.collect()
         gc.unfreeze()

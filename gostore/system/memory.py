@@ -19,13 +19,13 @@ the use, and what ``memory.stat`` calls the cached files in it, which the kernel
 
 def free_bytes(system: Path = Path("/")) -> int:
     """Memory that this machine and this container still have; a lot where neither tells."""
-    found = [1 << 62]
+    found, root = [1 << 62], system.as_posix().rstrip("/")
     with contextlib.suppress(OSError, ValueError, IndexError):
-        found.append(int(_text(f"{system}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
-    for folder in _groups(system):
+        found.append(int(_text(f"{root}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
+    for folder in _groups(root):
         for top, limit, used, cached in _CGROUPS:
             with contextlib.suppress(OSError, ValueError):
-                group = f"{system}/{top}/{folder}"
+                group = f"{root}/{top}/{folder}"
                 free = int(_text(f"{group}/{limit}")) - int(_text(f"{group}/{used}"))
                 if free < min(found):
                     found.append(free + _cached_bytes(f"{group}/memory.stat", cached))
@@ -38,11 +38,11 @@ def _text(file: str) -> str:
         return opened.readall().decode(errors="replace")
 
 
-def _groups(system: Path) -> dict[str, None]:
+def _groups(root: str) -> dict[str, None]:
     """The control groups of this process, each of which may have a limit; a container's own is the topmost."""
     found = {"": None}
     with contextlib.suppress(OSError):
-        for line in _text(f"{system}/proc/self/cgroup").splitlines():
+        for line in _text(f"{root}/proc/self/cgroup").splitlines():
             path = line.split(":", 2)[-1].strip("/")
             while path:
                 found[path] = None

@@ -6,11 +6,9 @@ import contextlib
 import math
 import os
 import sys
+import time
 from pathlib import Path
 from typing import Final
-
-if sys.platform == "linux":
-    from time import clock_gettime  # now: a simulation replaces it while it steps
 
 STAT_BYTES_MAX: Final = 4096
 """Several times the longest line of ``/proc/PID/stat``."""
@@ -61,7 +59,7 @@ def processor_s(pid: int) -> float | None:
     """Processor time of a process; None if it has ended, and where the system does not tell."""
     if sys.platform == "linux":
         with contextlib.suppress(OSError, OverflowError):  # a sandbox may lack such clocks
-            return clock_gettime(~pid << 3 | _SCHEDULED)  # as clock_getcpuclockid(3), which Python does not offer
+            return time.clock_gettime(~pid << 3 | _SCHEDULED)  # as clock_getcpuclockid(3), which Python lacks
     stat = stat_of(pid)
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK") if stat else None
 

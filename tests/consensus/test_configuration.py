@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import copy
+import dataclasses
 import itertools
 
 import pytest
@@ -72,6 +74,12 @@ def test_lost_is_when_even_all_others_would_not_do(configuration: Configuration,
 def test_the_wire_gives_back_what_was_sent(configuration: Configuration) -> None:
     assert Configuration.from_wire(configuration.to_wire()) == configuration
     assert Configuration.unpack(configuration.pack()) == configuration
+
+
+def test_a_copy_has_the_same_members() -> None:
+    made = Configuration(("a", "b"), ("c",), ("d", "a"))
+    for other in (copy.deepcopy(made), dataclasses.replace(made), Configuration(**dataclasses.asdict(made))):
+        assert (other, other.members, other.joint) == (made, ("a", "b", "d", "c"), True)
 
 
 def test_a_change_of_learners_or_of_the_order_is_one_entry() -> None:

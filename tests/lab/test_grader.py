@@ -107,9 +107,14 @@ def test_who_does_nothing_has_done_nothing_wrong_and_earns_nothing(does: str) ->
     assert grade(load_lab(LABS, "07"), source, seeds=1).points == 0
 
 
-def test_a_submission_that_waits_for_ever_is_ended(small: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    "waits",
+    ["import time; time.sleep(1e6)", "import threading; [threading.Event().wait(0.7) for _ in range(10**5)]"],
+    ids=["at once", "again and again"],
+)
+def test_a_submission_that_waits_for_ever_is_ended(small: Lab, monkeypatch: pytest.MonkeyPatch, waits: str) -> None:
     monkeypatch.setattr(remote, "ASLEEP_S_MAX", 0.5)
-    result = grade(small, does("import time; time.sleep(1e6)"), seed=7)
+    result = grade(small, does(waits), seed=7)
     assert result.points == 0
     assert "never comes" in result.checks[0].message
 

@@ -17,21 +17,22 @@ class Cycle:
     def __init__(self):
         self.me = self
 
-old = Cycle()
+earlier, old = weakref.ref(Cycle()), Cycle()
 try:
     with only_new_garbage():
         new, old = weakref.ref(Cycle()), weakref.ref(old)
+        gc.collect()
+        print(earlier() is None, new() is None, old() is None)
         raise KeyboardInterrupt
 except KeyboardInterrupt:
-    print(new() is None, old() is None, gc.get_freeze_count() < 1000)
-gc.collect()
-print(old() is None)
+    with only_new_garbage():
+        print(old() is None)
 """
 
 
-def test_new_garbage_is_freed_at_the_end_and_older_garbage_later() -> None:
+def test_older_objects_are_passed_over_until_the_next_time() -> None:
     done = subprocess.run([sys.executable, "-c", CYCLES], capture_output=True, text=True, check=True, timeout=60)
-    assert done.stdout.split() == ["True", "False", "True", "True"]
+    assert done.stdout.split() == ["True", "True", "False", "True"]
 
 
 def test_what_the_program_has_set_aside_stays_there() -> None:
