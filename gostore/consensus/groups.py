@@ -73,7 +73,7 @@ _LARGE: Final = (Append, Chunk)
 __all__ = ["Compaction", "Groups"]
 
 
-# Plain tuples, as a heartbeat would spend a tenth of its time on making objects with names.
+# Plain tuples: those with names take several times as long to make, and each heartbeat needs one.
 
 _Work = tuple[Group, Raft, Ready, int]
 """Work that a core has handed out, and its size in the log."""
