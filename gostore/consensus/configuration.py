@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from functools import lru_cache
 from itertools import repeat
 from typing import Any, Final
 
@@ -25,31 +24,15 @@ import msgpack
 MEMBERS_MAX: Final = 64
 """Names in one configuration; every one of them is sent every entry by the leader."""
 
-UNPACKED_MAX: Final = 256
-"""Configurations that are kept as they were unpacked: a replica reads each entry several times."""
-
-_ZEROS: Final = repeat(0)
-
 
 def _majority(voters: Iterable[str], numbers: Mapping[str, int]) -> int:
     """The largest number that a majority of the voters has reached; who is missing has reached 0."""
-    reached = sorted(map(numbers.get, voters, _ZEROS))
-    return reached[(len(reached) - 1) // 2]
-
-
-class _Derived:
-    """What follows from the fields of a configuration, and is asked for with most messages."""
-
-    __slots__ = ("joint", "members")
-
-    members: tuple[str, ...]
-    """Everybody, each once: voters, those who were, learners."""
-    joint: bool
-    """Whether a change is under way."""
+    reached = sorted(map(numbers.get, voters, repeat(0)), reverse=True)
+    return reached[len(reached) // 2]
 
 
 @dataclass(frozen=True, slots=True)
-class Configuration(_Derived):
+class Configuration:
     """``voters`` decide; ``learners`` only follow. ``outgoing``: the voters before, while a change is under way.
 
     The order of the names is kept: it is the caller's order of preference. One that is voter before and learner after
@@ -62,8 +45,6 @@ class Configuration(_Derived):
 
     def __post_init__(self) -> None:
         """Raises ``ValueError`` when a name is twice where it can be once, or there are too many."""
-        object.__setattr__(self, "members", tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners))))
-        object.__setattr__(self, "joint", bool(self.outgoing))
         deciding = (*self.voters, *self.learners)
         if len(dict.fromkeys(deciding)) != len(deciding) or len(dict.fromkeys(self.outgoing)) != len(self.outgoing):
             raise ValueError(f"a name appears twice: voters {self.voters}, learners {self.learners}")
@@ -72,8 +53,14 @@ class Configuration(_Derived):
         if not self.voters and (self.learners or self.outgoing):
             raise ValueError("a group without voters cannot decide anything")
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), (self.voters, self.learners, self.outgoing)
+    @property
+    def joint(self) -> bool:
+        return bool(self.outgoing)
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """Everybody, each once: voters, those who were, learners."""
+        return tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners)))
 
     def is_voter(self, name: str) -> bool:
         """Whether its vote counts, in either half."""
@@ -86,7 +73,7 @@ class Configuration(_Derived):
 
     def won(self, votes: Mapping[str, bool]) -> bool:
         """Whether a quorum said yes."""
-        return self.reached(votes) == 1
+        return self.reached({name: 1 for name, vote in votes.items() if vote}) == 1
 
     def lost(self, votes: Mapping[str, bool]) -> bool:
         """Whether no quorum can say yes any more."""
@@ -125,19 +112,14 @@ class Configuration(_Derived):
         payload: bytes = msgpack.packb(self.to_wire(), use_bin_type=True)
         return payload
 
-    @staticmethod
-    def unpack(payload: bytes) -> Configuration:
+    @classmethod
+    def unpack(cls, payload: bytes) -> Configuration:
         """Raises ``ValueError`` on anything that :meth:`pack` did not make."""
-        return _unpacked(bytes(payload))
-
-
-@lru_cache(maxsize=UNPACKED_MAX)
-def _unpacked(payload: bytes) -> Configuration:
-    try:
-        wire = msgpack.unpackb(payload)
-    except Exception as error:
-        raise ValueError(f"not a configuration: {payload!r:.100}") from error
-    return Configuration.from_wire(wire)
+        try:
+            wire = msgpack.unpackb(payload)
+        except Exception as error:
+            raise ValueError(f"not a configuration: {payload!r:.100}") from error
+        return cls.from_wire(wire)
 
 
 NOBODY: Final = Configuration()

@@ -210,7 +210,7 @@ class Groups:
         scheduled, self._scheduled = self._scheduled, True
         try:
             self._receive(source, items)
-        except Exception as error:
+        except Exception as error:  # any error stops the node
             self._broken(error)
         finally:
             self._scheduled = scheduled
@@ -254,13 +254,16 @@ class Groups:
             return
         try:
             self._work()
-        except Exception as error:
+        except Exception as error:  # any error stops the node
             self._broken(error)
         if self._marked and self._unsynced_size <= UNSYNCED_SIZE_BYTES_MAX:
             self._schedule()
 
     def _broken(self, error: Exception) -> None:
-        """A core may be half changed, or regard work as done that was not. This node must send nothing more."""
+        """Stop the node and log the error. An unexpected error is also raised again, with its traceback.
+
+        A core may be half changed, or regard work as done that was not. This node must send nothing more.
+        """
         self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_what_helps(error)}")
         if not isinstance(error, GoStoreError):
             raise error
@@ -447,7 +450,7 @@ class Groups:
         self._timer_s = -math.inf  # it is set when all that is due is done
         try:
             self._time_out()
-        except Exception as error:
+        except Exception as error:  # any error stops the node
             self._broken(error)
         self._turn()
         self._set_timer()

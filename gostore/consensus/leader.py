@@ -112,7 +112,7 @@ class Leadership:
 
     @property
     def deadline_s(self) -> float:
-        if self.quiet and not (self._new_reads or self._reads):
+        if self.quiet and not self._reading:
             return math.inf
         return min(self._heartbeat_s, self._transfer_until_s, self._ask_others_s)
 
@@ -532,17 +532,15 @@ class Leadership:
             elif progress.overdue(now_s, self._tunables):
                 progress.probe_again()
             self._send_heartbeat(name, progress, self._round, quiet=idle)
-        if self._reads:
-            self._confirm_reads()  # a leader without followers gets no answers
-        else:
-            self._ask_others_s = math.inf
+        self._confirm_reads()  # a leader without followers gets no answers
         self._hand_over()
         self.quiet = idle and not self.progress
 
     def _drop_leaving(self, now_s: float) -> None:
         dismissed = self._log.configuration_index
         for name, progress in list(self.progress.items()):
-            if progress.leaving and (min(progress.match, progress.told) >= dismissed or now_s >= progress.leave_s):
+            told = min(progress.match, progress.told) >= dismissed
+            if progress.leaving and (told or now_s >= progress.leave_s):
                 del self.progress[name]
 
     def dismiss(self, name: str, last: Point, now_s: float) -> None:
@@ -565,8 +563,7 @@ class Leadership:
         self.progress.pop(name, None)
 
     def _has_quorum(self, now_s: float) -> bool:
-        silent_s = now_s - self._tunables.election_timeout_s
-        heard = {name: progress.heard_s > silent_s for name, progress in self.progress.items()}
+        heard = {name: not self._is_silent(progress, now_s) for name, progress in self.progress.items()}
         heard[self._name] = True
         return self._log.configuration.won(heard)
 

@@ -51,11 +51,6 @@ def _number(value: Any) -> int:
     return value
 
 
-def _are_numbers(one: Any, other: Any, third: Any = 0) -> bool:
-    """The same in one step, for the messages that come most often."""
-    return type(one) is type(other) is type(third) is int and 0 <= one | other | third <= NUMBER_MAX
-
-
 def _flag(value: Any) -> bool:
     if type(value) is not bool:
         raise ValueError(f"not a flag: {value!r:.50}")
@@ -202,8 +197,6 @@ class Heartbeat:
 
     @classmethod
     def from_fields(cls, term: Any, commit: Any, number: Any, quiet: Any) -> Heartbeat:
-        if _are_numbers(term, commit, number) and type(quiet) is bool:
-            return cls(term, commit, number, quiet)
         return cls(_number(term), _number(commit), _number(number), _flag(quiet))
 
 
@@ -221,8 +214,6 @@ class HeartbeatReply:
 
     @classmethod
     def from_fields(cls, term: Any, number: Any, quiet: Any) -> HeartbeatReply:
-        if _are_numbers(term, number) and type(quiet) is bool:
-            return cls(term, number, quiet)
         return cls(_number(term), _number(number), _flag(quiet))
 
 

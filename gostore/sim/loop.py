@@ -181,8 +181,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def call_later(  # type: ignore[override]
         self, delay: float, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Any:
-        scheduler, context = self.scheduler, copy_context() if context is None else context
-        return self.start(SimTimer(scheduler.now + delay, (callback, *args), context, scheduler))
+        return self.call_at(self.scheduler.now + delay, callback, *args, context=context)
 
     def call_at(  # type: ignore[override]
         self, when: float, callback: Callable[..., Any], *args: Any, context: Context | None = None

@@ -4,8 +4,8 @@ A simulated node seals its datagrams with :class:`SharedCodec`. What travels is 
 packet has, and beside them what a receiver with the same secret finds in them. What comes over a stream, which cuts it
 in pieces, and from anything but an endpoint is taken apart as in a real cluster.
 
-The bytes are encrypted only if somebody reads them, as the hash of a trace does (:class:`~gostore.sim.trace.Trace`).
-Otherwise those of a datagram are zeros, and those of a stream stay plain (:class:`_Plain`).
+Packets are encrypted only if the trace is hashed (:class:`~gostore.sim.trace.Trace`), because the hash covers their
+bytes. Otherwise a datagram consists of zeros, and a stream is not encrypted (:class:`_Plain`).
 
 What arrives is independent of what the sender keeps: a frame consists of bytes and numbers. Only requests are changed
 after they were sent, to send them again, and those are copied.

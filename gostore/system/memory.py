@@ -33,7 +33,7 @@ def free_bytes(system: Path = Path("/")) -> int:
 
 
 def _text(file: str) -> str:
-    """Without pathlib, which takes three times as long: each simulation of a protocol comes here."""
+    """Read without pathlib, which is slower: each simulation of a protocol reads these files."""
     with open(file, "rb", buffering=0) as opened:
         return opened.readall().decode(errors="replace")
 

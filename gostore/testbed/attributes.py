@@ -15,7 +15,6 @@ CHARACTERS: Final = 60
 PARTS_MAX: Final = 12
 """Of a collection."""
 
-_SHORT: Final = 1 << 64
 _COLLECTIONS: Final = (list, tuple, set, frozenset, dict)
 
 
@@ -34,8 +33,11 @@ class Attributes:
     def __init__(self, changes: list[AttributeChange]) -> None:
         self.changes = changes
         self._held: dict[str, dict[str, str]] = {}
-        self.full = False
+
+    @property
+    def full(self) -> bool:
         """Whether no more is noted."""
+        return len(self.changes) >= CALLBACKS_MAX
 
     def note(self, node: str, app: Any, time_s: float, seq: int) -> None:
         """``app``: the user's object after a callback."""
@@ -46,13 +48,10 @@ class Attributes:
             if type(value).__name__ != "Me" and held.get(name) != (text := glimpse(value)):
                 changed[name] = held[name] = text
         self.changes.append(AttributeChange(node, time_s, seq, changed))
-        self.full = len(self.changes) >= CALLBACKS_MAX
 
 
 def glimpse(value: Any) -> str:
     """A short text of a value; of a large collection its beginning and its length."""
-    if type(value) is int and -_SHORT < value < _SHORT:  # most are
-        return str(value)
     from gostore.protocol.values import short  # a simulation of the store loads no protocols
 
     if isinstance(value, _COLLECTIONS) and len(value) > PARTS_MAX:

@@ -113,6 +113,7 @@ def test_who_does_nothing_has_done_nothing_wrong_and_earns_nothing(does: str) ->
     ids=["at once", "again and again"],
 )
 def test_a_submission_that_waits_for_ever_is_ended(small: Lab, monkeypatch: pytest.MonkeyPatch, waits: str) -> None:
+    """It is the submission that sleeps. The test waits for the grader to end it."""
     monkeypatch.setattr(remote, "ASLEEP_S_MAX", 0.5)
     result = grade(small, does(waits), seed=7)
     assert result.points == 0

@@ -515,7 +515,7 @@ class DbService:
         """``leads``, ``holds``: numbers of shards. ``unsettled``: problems that should pass. Sends no message."""
         statuses = [shard.replication.status() for shard in self._shards if shard.replication.role != "idle"]
         leads = [status.shard for status in statuses if status.role == "primary"]
-        holds = [status.shard for status in statuses if status.role != "idle"]
+        holds = [status.shard for status in statuses]
         unsettled = []
         if self._complained and self._complained == self._cls.view.epoch:
             unsettled.append("cannot know who should hold the shards: the placement raises")
