@@ -283,6 +283,16 @@ async def a_leader_that_is_slow(cluster):
     return {"ask": {leader: [("append", "c")], other: [("append", "c")]}, "timers": 3, "check": Numbers}
 
 
+async def a_leader_that_was_cut_off(cluster):
+    """The others would vote for a new one. A voter may lose its power before the old leader reaches it again."""
+    old = await leader_of(cluster)
+    await cluster.sleep(0.3)
+    await cluster.faults.partition(*([node] for node in NODES))
+    await cluster.sleep(1.0)
+    await cluster.faults.heal()
+    return {"ask": {old: [("append", "c")]}, "timers": 1, "crashes": 1}
+
+
 async def one_lags(cluster):
     """One node lacks a decided command."""
     leader = await leader_of(cluster)
@@ -494,6 +504,7 @@ SEARCHES: dict[str, list[Options]] = {
         {"begin": begin, "always": one_log, "worlds_max": 20_000}
         for begin in (
             a_leader, a_leader_that_fails, a_leader_that_is_slow, one_lags, the_old_leader_returns, figure_8,
+            a_leader_that_was_cut_off,
         )
     ],
     "14": [
