@@ -284,7 +284,10 @@ async def a_leader_that_is_slow(cluster):
 
 
 async def a_leader_that_was_cut_off(cluster):
-    """The others would vote for a new one. A voter may lose its power before the old leader reaches it again."""
+    """The others would vote for a new one. A voter may lose its power before the old leader reaches it again.
+
+    The sleeps are virtual time: the cut lasts as long as the longest election time-out of the reference solution.
+    """
     old = await leader_of(cluster)
     await cluster.sleep(0.3)
     await cluster.faults.partition(*([node] for node in NODES))
