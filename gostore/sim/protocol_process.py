@@ -93,27 +93,31 @@ class Mail:
 class _Events(Events, Postmark):
     """Those of one node, which only the journal collects. Messages are stamped and noted in one step."""
 
-    __slots__ = ("_add", "_clock", "_env", "_scheduler")
+    __slots__ = ("_clock", "_env", "_journal", "_scheduler")
 
     def __init__(self, env: Env, scheduler: Scheduler, journal: Journal) -> None:
         Events.__init__(self, env.name, stamp=env.hlc.now, time_s=lambda: scheduler.now)
         Postmark.__init__(self, env)
         self._scheduler = scheduler
         self._clock = env.hlc
-        self._add = journal.append_message
+        self._journal = journal
         self.subscribe(journal.append)
 
     def sent(self, to: str, number: int, label: str, data: bytes) -> int:
         stamp, size = self._clock.sent(), len(data)
         content = data if size <= LARGE_BYTES else content_of(data)
         self._seq = seq = self._seq + 1
-        self._add([self.node, seq, "send", stamp, self._scheduler.now, fields_sent, to, number, label, size, content])
+        self._journal.append_message(
+            (self.node, seq, "send", stamp, self._scheduler.now, fields_sent, to, number, label, size, content)
+        )
         return stamp
 
     def received(self, sender: str, number: int, label: str, size_bytes: int, stamp: int) -> None:
         merged, now = self._clock.received(stamp), self._scheduler.now
         self._seq = seq = self._seq + 1
-        self._add([self.node, seq, "recv", merged, now, fields_received, sender, number, label, size_bytes])
+        self._journal.append_message(
+            (self.node, seq, "recv", merged, now, fields_received, sender, number, label, size_bytes, None)
+        )
 
 
 class Process:

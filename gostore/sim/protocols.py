@@ -109,7 +109,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._notes: list[tuple[str, Remembered]] = []
         self._noting = nodes <= NOTED_NODES_MAX
         """Whether the run is short enough for a recording."""
-        world.scheduler.on_collect = weakly(self._limit_notes)
+        world.scheduler.on_collect = weakly(self._limit_memory)
         self.unsaved = 0
         """How often a node has ended before a value was saved."""
         self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
@@ -322,7 +322,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._shown = False
         self._stop_noting()
 
-    def _limit_notes(self) -> None:
+    def _limit_memory(self) -> None:
+        self.events.trim()
         if self.sim.scheduler.count >= NOTED_MAX:
             self._stop_noting()
 

@@ -19,11 +19,12 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from gostore.core.errors import BadRequest, NotSupported, Timeout
-from gostore.core.events import CATEGORIES, KINDS, Event, Fields
+from gostore.core.events import CATEGORIES, KINDS, Event
 from gostore.core.twins import Runner, SyncTwins, sync_twin
 from gostore.pictures import picture
 from gostore.trace import files, tables
 from gostore.trace.causality import Causality
+from gostore.trace.kept import KeptEvents, Message, event_of
 
 EVENTS_KEPT_MAX: Final = 200_000
 """The oldest are dropped beyond this. More: a longer past to look at; each takes about half a kilobyte."""
@@ -75,9 +76,9 @@ class Journal(SyncTwins):
 
     def __init__(self, runner: Runner, *, kept_max: int = EVENTS_KEPT_MAX) -> None:
         self._runner = runner
-        # Reading from another thread is safe: a deque of values is appended to and copied in one step each.
-        self._kept: deque[Event | list[Any]] = deque(maxlen=kept_max)
-        """A list holds the values of one message, or the event that was made of them; see :meth:`append_message`."""
+        self._kept = KeptEvents(kept_max)
+        self.append_message: Callable[[Message], None] = self._kept.add_message
+        """Adds a ``send`` or ``recv`` of a simulated node; see :meth:`trim`. It changes with the subscribers."""
         self._gaps: deque[Gap] = deque(maxlen=GAPS_KEPT_MAX)
         self._feeds: dict[tuple[str, str], _Feed] = {}
         self._subscribers: dict[int, tuple[Callable[[Event], None], Container[str]]] = {}
@@ -85,8 +86,6 @@ class Journal(SyncTwins):
         """Kind -> who is called for it."""
         self._last_subscriber = 0
         self._causality: tuple[int, Causality] | None = None
-        self.position = 0
-        """How many events have arrived so far; a mark to wait or to ask from."""
         self.sampled = 0
         """Message events that the nodes left out because of a subscription's rate."""
         self.attributes: list[Any] = []
@@ -134,25 +133,20 @@ class Journal(SyncTwins):
 
     def append(self, event: Event) -> None:
         """Add an event that was published here, such as a fault."""
-        self._kept.append(event)
-        self.position += 1
+        self._kept.add(event)
         for subscriber in self._called[event.kind]:
             subscriber(event)
 
-    def append_message(self, message: list[Any]) -> None:
-        """Add a ``send`` or ``recv`` of a simulated node. It becomes an event when the journal is read: most messages
-        of a long simulation never do.
-        """
-        if self._called[message[2]]:
-            self.append(_event_of(*message))
-        else:
-            self._kept.append(message)
-            self.position += 1
+    def _append_heard(self, message: Message) -> None:
+        self.append(event_of(*message))
 
-    def _since(self, position: int) -> list[Event]:
+    def trim(self) -> None:
+        """Free the memory of forgotten messages. Whoever adds messages calls it now and then."""
+        self._kept.trim()
+
+    def _since(self, position: int) -> tuple[Event, ...]:
         """What is kept of the events from a position on."""
-        first = max(position - self.forgotten, 0)
-        return [_made(kept) for kept in tuple(self._kept)[first:]]
+        return self._kept.read()[max(position - self.forgotten, 0) :] if position < self.position else ()
 
     def subscribe(self, callback: Callable[[Event], None], kinds: Container[str] = KINDS) -> Callable[[], None]:
         """Call ``callback`` for every new event of these kinds, on the client's event loop; it must not block.
@@ -174,8 +168,15 @@ class Journal(SyncTwins):
         self._called = {
             kind: tuple(callback for callback, kinds in self._subscribers.values() if kind in kinds) for kind in KINDS
         }
+        heard = self._called["send"] or self._called["recv"]
+        self.append_message = self._append_heard if heard else self._kept.add_message
 
     # asking
+
+    @property
+    def position(self) -> int:
+        """How many events have arrived so far; a mark to wait or to ask from."""
+        return self._kept.arrived
 
     @property
     def gaps(self) -> tuple[Gap, ...]:
@@ -185,8 +186,7 @@ class Journal(SyncTwins):
     @property
     def forgotten(self) -> int:
         """Number of events that were dropped to make room for newer ones."""
-        position = self.position  # first, as another thread may add events meanwhile
-        return max(0, position - len(self._kept))
+        return max(0, self.position - self._kept.size_max)
 
     @property
     def complete(self) -> bool:
@@ -194,16 +194,16 @@ class Journal(SyncTwins):
         return not self._gaps and not self.sampled and not self.forgotten
 
     def __len__(self) -> int:
-        return len(self._kept)
+        return min(self.position, self._kept.size_max)
 
     def __iter__(self) -> Iterator[Event]:
-        return map(_made, tuple(self._kept))
+        return iter(self._kept.read())
 
     def recent(self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None) -> list[Event]:
         """The last ``count`` events in the order of their arrival, oldest first."""
         wanted = _check_kinds(kinds)
         found: list[Event] = []
-        for event in map(_made, reversed(tuple(self._kept))):
+        for event in reversed(self._kept.read()):
             if len(found) >= count:
                 break
             if (wanted is None or event.kind in wanted) and node in (None, event.node):
@@ -290,10 +290,10 @@ class Journal(SyncTwins):
         Raises ``OSError``, and a :class:`BadRequest` that names the faulty line.
         """
         header, events = files.read(Path(path))
-        journal = cls(_Nowhere(), kept_max=max(len(events), 1))
-        journal._kept.extend(events)
+        journal = cls(_Nowhere(), kept_max=len(events))
+        journal._kept.restore(events, max(header["position"], len(events)))
         journal._gaps.extend(Gap(*gap) for gap in header["gaps"])
-        journal.position, journal.sampled = max(header["position"], len(events)), header["sampled"]
+        journal.sampled = header["sampled"]
         return journal
 
     def play(self, *, title: str = "", by_time: bool = False) -> Any:
@@ -361,25 +361,6 @@ class Journal(SyncTwins):
 
     def __repr__(self) -> str:
         return "Journal()" if self.complete else "Journal(incomplete)"
-
-
-def _made(kept: Event | list[Any]) -> Event:
-    """The event, which is made when it is first read. Two threads that do this at once make it twice."""
-    if isinstance(kept, Event):
-        return kept
-    values = tuple(kept)
-    if len(values) > 1:
-        kept[:] = values = (_event_of(*values),)
-    event: Event = values[0]
-    return event
-
-
-def _event_of(node: str, seq: int, kind: str, stamp: int, time_s: float, fields: Fields, *parts: Any) -> Event:
-    """The values of an :class:`Event`, but for its fields, which are made of ``parts``: first the other node, and the
-    number of the message, which is the cause of its arrival.
-    """
-    cause = (parts[0], -parts[1]) if kind == "recv" else None
-    return Event(node, seq, kind, stamp, time_s, cause, fields(*parts))
 
 
 def places_in(

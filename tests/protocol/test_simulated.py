@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
 import random
 import re
@@ -14,6 +13,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported, PolicyError, RequestFailed, Timeout, Unavailable
+from gostore.trace import Journal
 
 
 async def use(cluster: Any, node: str, times: int) -> None:
@@ -240,8 +240,8 @@ class Ticker:
 
 def test_checks_see_more_deliveries_than_the_journal_keeps(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gostore.testbed.protocols.DELIVERIES_KEPT_MAX", 6)
+    monkeypatch.setitem(Journal.__init__.__kwdefaults__, "kept_max", 2)
     with gs.simulate(1, protocol=Ticker, seed=1) as cluster:
-        monkeypatch.setattr(cluster.events, "_kept", collections.deque(maxlen=2))
         for number in range(6):
             cluster.ask_sync("n1", "tick", (number,))
         assert cluster.delivered("n1") == [(number,) for number in range(6)]

@@ -9,6 +9,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.testbed.attributes import CALLBACKS_MAX, glimpse
+from gostore.trace.kept import KeptEvents
 from gostore.viz.recording import Recording
 from gostore.viz.steps import Steps
 
@@ -63,7 +64,7 @@ def test_it_begins_when_all_nodes_run(steps: Steps) -> None:
 def test_a_journal_without_nodes_is_refused() -> None:
     with gs.simulate(1, protocol=Count, seed=1) as cluster:
         pass
-    cluster.events._kept.clear()
+    cluster.events._kept = KeptEvents(1)
     with pytest.raises(BadRequest, match="nothing to play"):
         cluster.events.play()
 
