@@ -359,6 +359,27 @@ class Group:
         self._groups.deadlines.add(future, deadline_s, self._not_confirmed)
         await future
 
+    def testimony(self) -> bytes:
+        """What a follower sends along with a read that it passes on to its leader; see :meth:`is_confirmed_by`."""
+        return b"" if self.raft is None else self._testimony(self._replicas.me, self.raft.term)
+
+    def _testimony(self, replica: str, term: int) -> bytes:
+        return f"{self.number} {replica} {term}".encode()
+
+    def is_confirmed_by(self, node: str, testimony: bytes) -> bool:
+        """Whether a read that came with this :meth:`testimony` of a node needs no :meth:`read_barrier`.
+
+        It shows what the answer to a heartbeat would: after the read had begun, that replica knew of no newer term.
+        """
+        raft, replica = self.raft, self._replicas.at(node)
+        return (
+            raft is not None
+            and self.serves
+            and self.applied == raft.log.committed
+            and testimony == self._testimony(replica, raft.term)
+            and raft.log.configuration.won({raft.name: True, replica: True})
+        )
+
     def _not_confirmed(self) -> Unavailable:
         return Unavailable(
             f"{self.name}: no quorum of {self.configuration} confirmed in time that {self.leader} is the "

@@ -7,6 +7,9 @@ A command is committed when a majority of the group has it on the medium, whatev
 believe (:mod:`gostore.consensus`). Reads at the leader are linearizable: a majority confirms that it still leads. So no
 view of the cluster is needed for safety: the view says who *should* hold the shard and who is to be asked first.
 
+*A witness.* A follower that passes a read on to its leader says in which term it is. In a group of three, the two are
+that majority, so the read costs no round of heartbeats. Nodes of earlier releases neither say it nor look at it.
+
 *Founding.* ``View.founders``, decided once with the first members, says with which voters each group begins. The first
 of them stands at once; no other node ever begins a group.
 
@@ -23,6 +26,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextvars import ContextVar
 from typing import Any, Final
 
 from gostore.cluster.members import NodeState
@@ -51,6 +55,9 @@ ASK_PAUSE_S: Final = (0.5, 4.0)
 it."""
 
 GONE: Final = (NodeState.OFFLINE, NodeState.LEFT)
+
+witness: ContextVar[tuple[str, bytes] | None] = ContextVar("witness", default=None)
+"""The node that has passed on the read on which the running task works, and its testimony."""
 
 
 class RaftReplication:
@@ -89,7 +96,7 @@ class RaftReplication:
                 self._group.campaign()
         self._meet_again(view)
         self._retire_if_former()
-        self._look.set()
+        self._look_if_leading()
 
     def _meet_again(self, view: View) -> None:
         """Members that have started again lack what was on its way to them."""
@@ -130,7 +137,7 @@ class RaftReplication:
         if raft.dismissed:
             self._clear()
         self._retire_if_former()
-        self._look.set()
+        self._look_if_leading()
 
     def _publish(self) -> None:
         events, raft = self._shard.env.events, self._group
@@ -179,7 +186,8 @@ class RaftReplication:
         if self._group.role != LEADER:
             leader = self.primary
             raise self._refer(NotOwner(f"shard {self._shard.shard}: its leader is {leader}", owner=leader))
-        await self._group.read_barrier(deadline_s)
+        if (said := witness.get()) is None or not self._group.is_confirmed_by(*said):
+            await self._group.read_barrier(deadline_s)
 
     async def handle(self, source: str, message: list[Any], data: bytes) -> Reply:
         if message == ["members"]:
@@ -193,6 +201,10 @@ class RaftReplication:
         raise BadRequest(f"shard {self._shard.shard}: not a message of raft: {message!r:.100}")
 
     # moving replicas
+
+    def _look_if_leading(self) -> None:
+        if self._group.role == LEADER:
+            self._look.set()
 
     async def _place_forever(self) -> None:
         pause_s = PAUSE_S[0]

@@ -43,6 +43,9 @@ definite error that comes too late is a timeout to the caller, and indefinite.""
 RETRIED: Final = (NotOwner, Fenced, Unreachable, Unavailable, Timeout, Forgotten, UnknownService)
 """What another attempt may cure. A node that was started again without its data serves nothing until it has joined."""
 
+WITNESSED: Final = ("get", "scan")
+"""Functions whose requests carry a testimony (see :mod:`.raft`)."""
+
 
 def answer_by(deadline_s: float, now_s: float) -> float:
     """When to give up what a caller waits for until ``deadline_s``; loop times."""
@@ -50,19 +53,24 @@ def answer_by(deadline_s: float, now_s: float) -> float:
 
 
 class Router:
-    """``candidates(shard)``: whom to ask, in order. ``serve``: the shard at this very node."""
+    """``candidates(shard)``: whom to ask, in order. ``serve``: the shard at this very node.
+
+    ``testimony(shard)``: what the replica here says along with a read.
+    """
 
     def __init__(
         self,
         endpoint: Endpoint,
         candidates: Callable[[int], tuple[str, ...]],
         serve: Callable[[int, str, list[Any], float], Awaitable[Any]],
+        testimony: Callable[[int], bytes] = lambda shard: b"",
     ) -> None:
         self._endpoint = endpoint
         self._env = endpoint.env
         self._loop = asyncio.get_running_loop()
         self._candidates = candidates
         self._serve = serve
+        self._testimony = testimony
         self._leaders: dict[int, str] = {}  # one per shard
         self._changed = asyncio.Event()
         self._asked: dict[int, dict[asyncio.Timeout, str]] = {}
@@ -195,12 +203,15 @@ class Router:
         self, name: str, shard: int, function: str, args: list[Any], deadline_s: float, attempt_s: float
     ) -> Any:
         timeout_s = min(deadline_s - self._loop.time(), attempt_s)
+        data = self._testimony(shard) if function in WITNESSED else b""
         asked = self._asked.setdefault(shard, {})
         limit = asyncio.timeout(None)
         try:
             async with limit:
                 asked[limit] = name
-                reply = await self._endpoint.call(name, "db", "shard", shard, function, args, timeout_s=timeout_s)
+                reply = await self._endpoint.call(
+                    name, "db", "shard", shard, function, args, data=data, timeout_s=timeout_s
+                )
         except TimeoutError:
             raise Timeout(f"{name} leads shard {shard} no longer, and has not answered") from None
         finally:

@@ -25,7 +25,7 @@ from gostore.services.db.database import LINEARIZABLE, Database, Wanted, wrong_s
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
 from gostore.services.db.memory import Memory, adds, refusal
-from gostore.services.db.raft import GROUPS_FROM, RaftReplication
+from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witness
 from gostore.services.db.replication import Replication, together
 from gostore.services.db.router import RETRIED, Router, answer_by
 from gostore.services.db.shard import Shard, ShardContext
@@ -88,6 +88,7 @@ class DbService:
         self._env = env
         self._endpoint = endpoint
         self._cls = cls
+        self._groups = groups
         self._unwatch: Any = None
         self._complained = 0
         """The epoch of a ring that cannot be used, because its placement raises errors."""
@@ -100,7 +101,7 @@ class DbService:
         policy = policy_of(config, env)
         self._all_serve = issubclass(policy, Quorum)
         """Whether each replica takes reads and writes, so that there are no leaders."""
-        self._router = Router(endpoint, self._candidates, self._serve)
+        self._router = Router(endpoint, self._candidates, self._serve, self._testimony)
         self.database = Database(env, self._router, config.db, f"{env.name}.{endpoint.incarnation}")
         world = ShardContext(
             env=env,
@@ -209,6 +210,10 @@ class DbService:
         owners = self._owners(self._cls.view, shard)
         return owners if known is None else tuple(dict.fromkeys((known, *owners)))
 
+    def _testimony(self, shard: int) -> bytes:
+        group = self._groups.opened.get(GROUPS_FROM + shard)
+        return b"" if group is None else group.testimony()
+
     def _drops_begun(self) -> dict[str, int]:
         """See :meth:`Catalogue.complete_drops`."""
         served = [shard.machine.store for shard in self._shards if shard.replication.role == "primary"]
@@ -266,6 +271,8 @@ class DbService:
     @remote
     async def shard(self, call: Call, number: int, function: str, args: list[Any]) -> Any:
         """A request for a shard that this node should lead. Raises ``NotOwner`` if it does not."""
+        if call.data:
+            witness.set((call.source, call.data))
         now_s = asyncio.get_running_loop().time()
         return await self._serve(number, function, args, answer_by(call.deadline_s, now_s))
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gostore.cluster.members import NodeState
+from gostore.consensus.group import Group
 from gostore.core.errors import (
     BadRequest,
     ConfigError,
@@ -19,6 +21,7 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.core.keyvalue import Versioned
+from gostore.services.db.raft import GROUPS_FROM
 from gostore.sim.world import World
 
 from .bed import Cluster, begin, play, put, until
@@ -46,6 +49,31 @@ def test_a_minority_is_neither_needed_nor_believed() -> None:
             assert (await cluster.db("n0").get("t", cluster.key_of(shard))).value in (2, 3)
         await cluster.settled()
         await cluster.converged()
+
+    play(scenario)
+
+
+@pytest.mark.parametrize("read", ["get", "scan"])
+def test_a_read_that_a_follower_passes_on_needs_no_message_of_the_group(read: str) -> None:
+    async def scenario(cluster: Cluster) -> None:
+        db = await begin(cluster)
+        await cluster.settled()
+        key, leader = cluster.key_of(0), cluster.primary(0)
+        await db.commit([], [put(key, 1)])
+        for name in cluster.names:
+            await cluster.db(name).get("t", key)
+        asked: list[tuple[str, int]] = []
+
+        async def read_barrier(self: Group, deadline_s: float) -> None:
+            asked.append((self._env.name, self.number - GROUPS_FROM))
+            await original(self, deadline_s)
+
+        original = Group.read_barrier
+        with patch.object(Group, "read_barrier", read_barrier):
+            for name in cluster.names:
+                asked.clear()
+                await getattr(cluster.db(name), read)("t", key)
+                assert ((leader, 0) in asked) == (name == leader)
 
     play(scenario)
 
