@@ -18,7 +18,9 @@ be a third of what a write costs. Only two followers are told at once: one that 
 after a while would need a later one.
 
 *Quorum check.* A leader whose quorum was silent for an election time-out steps down, so that its clients look
-elsewhere (Ongaro 2014, 6.2).
+elsewhere (Ongaro 2014, 6.2). That needs fewer answers than the followers need heartbeats: every second one asks for
+none, if the follower has answered the one before and holds the whole log. All groups of a node do so at the same time,
+which saves the packet. Such a follower counts as heard, so it has as many chances to answer as otherwise.
 
 *Going quiet.* When there is nothing to do for a while, everybody is up to date and lately heard of, the heartbeats say
 ``quiet``; a follower that holds and knows everything stops its timer and says so; when all have, the leader stops too.
@@ -91,6 +93,7 @@ class Leadership:
         """The local reads that have an index: (context, index)."""
         self.progress: dict[str, Progress] = {}
         self._round = 0
+        self._heartbeat_round = 0  # the latest one that was not only for reads
         self._quiet_round: int | None = None
         self._active_s = now_s
         self._heartbeat_s = now_s
@@ -513,7 +516,8 @@ class Leadership:
         if not self._has_quorum(now_s):
             self.over = True
             return
-        self._round += 1
+        before = self._heartbeat_round
+        self._round = self._heartbeat_round = self._round + 1
         if self._new_reads and self.settled:
             self._attach_reads()
         idle = self._idle(now_s)
@@ -521,26 +525,35 @@ class Leadership:
             self._quiet_round = None
         elif self._quiet_round is None:
             self._quiet_round = self._round
+        spares = not (idle or self._reads) and round(self._heartbeat_s / self._tunables.heartbeat_s) % 2 == 0
         for name, progress in self.progress.items():
             progress.quiet = progress.quiet and idle
-            transfer = progress.transfer
-            if transfer is not None and self._is_silent(progress, now_s):
-                if transfer.snapshot.point.index < self._log.start.index:
-                    progress.probe_again()  # it would need another snapshot afterwards
-            elif transfer is not None and now_s >= transfer.sent_s + self._tunables.retry_s:
-                transfer.sent_s = -math.inf
-            elif progress.overdue(now_s, self._tunables):
-                progress.probe_again()
-            self._send_heartbeat(name, progress, self._round, quiet=idle)
-        self._confirm_reads()  # a leader without followers gets no answers
+            if spares and progress.round >= before > 0 and progress.match == self._log.last.index:
+                progress.heard_s = now_s
+                self._send_heartbeat(name, progress, 0)
+            else:
+                self._retry(progress, now_s)
+                self._send_heartbeat(name, progress, self._round, quiet=idle)
+        if self._reads:
+            self._confirm_reads()  # a leader without followers gets no answers
         self._hand_over()
         self.quiet = idle and not self.progress
+
+    def _retry(self, progress: Progress, now_s: float) -> None:
+        """Let the next :meth:`flush` send again what a follower has not acknowledged in time."""
+        transfer = progress.transfer
+        if transfer is not None and self._is_silent(progress, now_s):
+            if transfer.snapshot.point.index < self._log.start.index:
+                progress.probe_again()  # it would need another snapshot afterwards
+        elif transfer is not None and now_s >= transfer.sent_s + self._tunables.retry_s:
+            transfer.sent_s = -math.inf
+        elif progress.overdue(now_s, self._tunables):
+            progress.probe_again()
 
     def _drop_leaving(self, now_s: float) -> None:
         dismissed = self._log.configuration_index
         for name, progress in list(self.progress.items()):
-            told = min(progress.match, progress.told) >= dismissed
-            if progress.leaving and (told or now_s >= progress.leave_s):
+            if progress.leaving and (min(progress.match, progress.told) >= dismissed or now_s >= progress.leave_s):
                 del self.progress[name]
 
     def dismiss(self, name: str, last: Point, now_s: float) -> None:
@@ -563,9 +576,11 @@ class Leadership:
         self.progress.pop(name, None)
 
     def _has_quorum(self, now_s: float) -> bool:
-        heard = {name: not self._is_silent(progress, now_s) for name, progress in self.progress.items()}
-        heard[self._name] = True
-        return self._log.configuration.won(heard)
+        heard = {self._name: 1}
+        for name, progress in self.progress.items():
+            if not self._is_silent(progress, now_s):
+                heard[name] = 1
+        return self._log.configuration.reached(heard) == 1
 
     def _idle(self, now_s: float) -> bool:
         log = self._log

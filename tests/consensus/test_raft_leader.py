@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gostore.consensus import (
+    LEADER,
     ORIGIN,
     Configuration,
     Point,
@@ -228,3 +229,40 @@ def test_only_an_acknowledgement_with_news_is_work() -> None:
     assert not bench.raft.receive("n3", AppendReply(1, point.index), NOW)
     bench.raft.propose([b"y", b"z"], NOW)
     assert bench.raft.receive("n3", AppendReply(1, point.index), NOW)  # it lacks what is new
+
+
+def asked_next(bench: Bench, answering: tuple[str, ...]) -> list[str]:
+    """The next heartbeat, which these followers answer if they are asked; returns all that are asked."""
+    beats = kinds(bench.at(bench.now_s + TUNABLES.heartbeat_s), Heartbeat)
+    assert [to for to, _ in beats] == (["n2", "n3"] if bench.raft.role == LEADER else [])
+    for to, heartbeat in beats:
+        if heartbeat.round and to in answering:
+            bench.receive(to, HeartbeatReply(bench.raft.term, heartbeat.round))
+    return [to for to, heartbeat in beats if heartbeat.round]
+
+
+def test_a_follower_that_answers_is_asked_every_second_time_and_a_silent_one_each_time() -> None:
+    bench = Bench()
+    bench.lead()
+    bench.settle()
+    asked = [asked_next(bench, ("n2",)) for _ in range(9)][1:]
+    assert asked in ([["n2", "n3"], ["n3"]] * 4, [["n3"], ["n2", "n3"]] * 4)
+
+
+def test_a_follower_that_lacks_entries_is_asked_each_time() -> None:
+    bench = Bench()
+    bench.lead()
+    bench.receive("n2", AppendReply(1, 1))
+    assert all("n3" in asked_next(bench, ("n2", "n3")) for _ in range(6))
+
+
+@pytest.mark.parametrize("answered", [4, 5])
+def test_followers_that_fall_silent_are_asked_for_a_whole_time_out_before_the_leader_steps_down(answered: int) -> None:
+    bench = Bench()
+    bench.lead()
+    bench.settle()
+    for _ in range(answered):
+        asked_next(bench, ("n2", "n3"))
+    asked = [asked_next(bench, ()) for _ in range(5)]
+    assert asked.count(["n2", "n3"]) == TUNABLES.election_timeout_s / TUNABLES.heartbeat_s - 1
+    assert bench.raft.role != LEADER
