@@ -513,14 +513,15 @@ def intents_ignored() -> Any:
     dense("delay"),
 )
 def collected_too_early() -> Any:
-    async def referenced(self: collector.Collector, work: Any) -> frozenset[str]:
+    async def referenced(self: collector.Collector, intents: Any, work: Any) -> frozenset[str]:
         return self.__dict__.get("_before", frozenset())
 
     original_collect, original_referenced = collector.Collector.collect, collector.Collector._referenced
 
     async def collect(self: collector.Collector, done: Any = None) -> Any:
         await self._tree.ready()
-        self.__dict__["_before"] = await original_referenced(self, collector.Work())
+        work = collector.Work()
+        self.__dict__["_before"] = await original_referenced(self, await self._intents(work), work)
         return await original_collect(self, done)
 
     return [

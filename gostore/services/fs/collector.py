@@ -13,15 +13,15 @@ Why it is right
 Chunks are referenced by *headers* and by *intents* (writers announce chunks before they store or use them, see
 :mod:`.intents`). A collection can run on any node. Its steps are:
 
-1. Delete the intents of failed writers. Their headers can then no longer be committed.
-2. Take a *mark* on each online node that has the same view. Then get from each the list of chunks that it holds or is
+1. Take a *mark* on each online node that has the same view. Then get from each the list of chunks that it holds or is
    storing.
-3. Read all intents, then all headers, with linearizable reads. The chunks that they name are referenced.
+2. Read all intents, and delete those of failed writers. Their headers can then no longer be committed.
+3. Read all headers. The chunks that they or the remaining intents name are referenced. All reads are linearizable.
 4. If the view is still the same, tell each node to remove those of its listed chunks that are not referenced and were
    not touched since the mark. A node with another view refuses.
 
 The collection never removes a chunk that a header names at the end. Its writer committed an intent before touching any
-copy. If this was before step 3 read the intents, the collection has seen the chunk in the intent, or else in the
+copy. If this was before step 2 read the intents, the collection has seen the chunk in the intent, or else in the
 header: a writer replaces the intent by the header in one transaction, and headers are read after intents. If it was
 later, the writer touched the chunk after the mark, and step 4 keeps it. A crash can only leave unreferenced chunks,
 which the next collection removes. No step reads a clock, and several collections may run at the same time.
@@ -206,16 +206,18 @@ class Collector:
     async def collect(self, done: Collected | None = None) -> Collected:
         """Remove all unreferenced chunks on all nodes. ``done`` is updated during the collection.
 
-        Raises the errors of db. In this case nothing was removed.
+        Raises the errors of db. In this case no chunk was removed.
         """
         done = Collected() if done is None else done
         await self._tree.ready()
-        done.intents = await self._reap_intents(done.work)
         view = self._cls.view
         marks = await self._ask_all(view.online, self._mark, done)
         held = await self._ask_all(tuple(marks), lambda node, work: self._names(node, work, arriving=True), done)
+        intents = await self._intents(done.work)
+        standing = await self._reap(intents)
+        done.intents = len(intents) - len(standing)
         if any(held.values()):
-            referenced = await self._referenced(done.work)
+            referenced = await self._referenced(standing, done.work)
             if self._cls.view.version != view.version:
                 raise Fenced("the view changed during the collection; nothing was removed")
             for node, keys in held.items():
@@ -285,34 +287,40 @@ class Collector:
             if len(reply.value) < KEYS_MAX:
                 return found
 
-    async def _referenced(self, work: Work) -> frozenset[str]:
-        """Chunks named by intents or headers. The order of the two scans is important: see the module."""
-        found: list[str] = []
-        async for entry in self.scan(INTENTS, work):
-            found += [chunk.key for chunk in _intent_chunks(entry)]
+    async def _intents(self, work: Work) -> list[Entry]:
+        return [entry async for entry in self.scan(INTENTS, work)]
+
+    async def _referenced(self, intents: Sequence[Entry], work: Work) -> frozenset[str]:
+        """Chunks named by these intents or by headers. The intents must be read first: see the module."""
+        found = [chunk.key for entry in intents for chunk in _intent_chunks(entry)]
         async for entry in self.scan(ENTRIES, work):
             found += [chunk.key for chunk in _entry_chunks(entry)]
         return frozenset(found)
 
-    async def _reap_intents(self, work: Work) -> int:
-        """Delete the intents whose writers have failed; returns how many."""
+    async def _reap(self, intents: Sequence[Entry]) -> list[Entry]:
+        """Delete the intents whose writers have failed; returns the others."""
         by_node: dict[str, list[Entry]] = {}
-        async for entry in self.scan(INTENTS, work):
+        for entry in intents:
             node = entry.value.get("node") if isinstance(entry.value, dict) else None
             by_node.setdefault(str(node), []).append(entry)
-        reaped = 0
+        standing: list[Entry] = []
         for node, entries in by_node.items():
             for first in range(0, len(entries), KEYS_MAX):
                 some = entries[first : first + KEYS_MAX]
                 alive = await self._alive(node, [entry.key for entry in some])
                 for entry, works in zip(some, alive, strict=True):
-                    if not works:
-                        with contextlib.suppress(Conflict):  # the writer has consumed or extended it after all
-                            await self._transactions.commit(
-                                [PointRead(INTENTS, entry.key, entry.version)], [Write("delete", INTENTS, entry.key)]
-                            )
-                            reaped += 1
-        return reaped
+                    if works or not await self._delete(entry):
+                        standing.append(entry)
+        return standing
+
+    async def _delete(self, intent: Entry) -> bool:
+        """False if its writer has consumed or extended it after all."""
+        read, write = PointRead(INTENTS, intent.key, intent.version), Write("delete", INTENTS, intent.key)
+        try:
+            await self._transactions.commit([read], [write])
+        except Conflict:
+            return False
+        return True
 
     async def lost_files(self) -> list[Lost]:
         """The files of which pieces are damaged on all nodes that have them, as far as this is known."""
@@ -340,7 +348,8 @@ class Collector:
                     damaged.setdefault(key, []).append(node)
                 else:
                     intact[key] = None
-        missing = [key for key in sorted(await self._referenced(work)) if key not in intact]
+        referenced = await self._referenced(await self._intents(work), work)
+        missing = [key for key in sorted(referenced) if key not in intact]
         chunks = {key: damaged.get(key, []) for key in missing}
         return await lost_files(self.scan(ENTRIES, work), chunks) if chunks else []
 
@@ -398,7 +407,7 @@ class Collector:
                     holders.setdefault(key, []).append(node)
             except GoStoreError:
                 unreached.append(node)
-        intents = [entry async for entry in self.scan(INTENTS, work)]
+        intents = await self._intents(work)
         announced = frozenset(chunk.key for entry in intents for chunk in _intent_chunks(entry))
         census = Census()
         async for entry in self.scan(ENTRIES, work):

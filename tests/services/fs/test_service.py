@@ -379,6 +379,40 @@ def test_a_writer_that_was_taken_for_dead_cannot_commit(kit: SimpleNamespace, si
     kit.run(main)
 
 
+def test_a_writer_that_was_taken_for_dead_and_goes_on_before_its_intent_is_deleted_keeps_its_chunks(
+    kit: SimpleNamespace,
+) -> None:
+    async def main() -> None:
+        async with kit.Cluster() as cluster:
+            for node in cluster.nodes.values():
+                node.fs.collector.want = lambda: None
+            data = blob(32_768)
+            upload = await cluster.ask("n1", "begin", "/f")
+            await cluster.ask("n1", "append", upload, 0, data=data[:16_384])
+            await cluster.until(lambda: any(disk.data for disk in cluster.disks.values()))
+            cluster.online("n2", "n3", "n4", "n5", told=("n2", "n3", "n4", "n5"))
+
+            async def go_on() -> None:
+                before = cluster.kv.values("fs.intents")
+                await cluster.ask("n1", "append", upload, 16_384, data=data[16_384:])
+                await cluster.until(lambda: cluster.kv.values("fs.intents") != before)
+
+            def before_deletion(operation: str, details: Any) -> Any:
+                if operation != "commit":
+                    return None
+                cluster.kv.before = lambda operation, details: None
+                return go_on()
+
+            cluster.kv.before = before_deletion
+            done = await cluster.ask("n2", "collect")
+            assert (done["intents"], done["chunks"]) == (0, 0)
+            cluster.online(*cluster.names)
+            await cluster.ask("n1", "commit", upload)
+            assert await read_all(cluster, "n3", "/f") == data
+
+    kit.run(main)
+
+
 def test_a_live_writers_chunks_are_not_collected(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster() as cluster:
@@ -408,11 +442,11 @@ def test_a_file_that_comes_into_being_while_a_collection_reads_keeps_its_chunks(
                 if operation != "scan":
                     return None
                 scans.append(details[0])
-                return cluster.ask("n1", "commit", upload) if len(scans) == 3 else None
+                return cluster.ask("n1", "commit", upload) if scans == ["fs.intents", "fs"] else None
 
             cluster.kv.before = commit
             done = await cluster.ask("n2", "collect")
-            assert len(scans) == 3
+            assert scans == ["fs.intents", "fs"]
             assert done["chunks"] == 0
             assert await read_all(cluster, "n3", "/f") == data
 
