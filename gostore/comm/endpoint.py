@@ -397,8 +397,18 @@ class Endpoint:
                 last = error
         raise last
 
-    def cast(self, to: str | Address, service: str, function: str, *args: Any, data: bytes | memoryview = b"") -> None:
+    def cast(
+        self,
+        to: str | Address,
+        service: str,
+        function: str,
+        *args: Any,
+        data: bytes | memoryview = b"",
+        now: bool = False,
+    ) -> None:
         """Send a message without waiting: there is no answer and no retry, and no error if it does not arrive.
+
+        ``now``: it does not wait for others of this turn of the loop, with which it could share a packet.
 
         An address can be used only after a call to it, which finds out the name of the peer. Raises :class:`BadRequest`
         for arguments that cannot be sent and :class:`TooLarge`.
@@ -412,7 +422,7 @@ class Endpoint:
             self._outbox.drop(str(to), "unreachable", frame.size_bytes)
         elif peer.conversation.session:
             frame.epoch = self.epoch
-            self._outbox.send(peer, frame)
+            self._outbox.send(peer, frame, now=now)
         else:
             self._requests.cast_later(peer, frame)
 
@@ -422,10 +432,6 @@ class Endpoint:
             return self._directory.find(name) if name is not None else None
         except (Unreachable, Unavailable):
             return None
-
-    def hold(self) -> None:
-        """Some messages follow, and then :meth:`flush`, in this turn of the loop."""
-        self._outbox.hold()
 
     def flush(self) -> None:
         """Send the messages of this turn of the loop now, instead of at its end."""

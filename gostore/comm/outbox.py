@@ -68,7 +68,6 @@ class Outbox:
         self._loop = asyncio.get_running_loop()
         self._dirty: dict[Peer, None] = {}
         self._flushing: asyncio.Handle | None = None  # while there are dirty ones
-        self._held = False  # there will be a flush()
         self._streams: dict[int, Stream] = {}
         self._last_serial = 0
         self._last_link = 0
@@ -103,10 +102,11 @@ class Outbox:
         if self._env.events.messages:
             self._env.events.publish("drop", cause=cause, peer=peer, reason=reason, bytes=size_bytes)
 
-    def send(self, peer: Peer, frame: Frame, *, stream: bool = False) -> int:
+    def send(self, peer: Peer, frame: Frame, *, stream: bool = False, now: bool = False) -> int:
         """Send a frame as soon as this turn of the loop ends; the serial of the stream it goes over, 0 for a datagram.
 
-        ``stream``: over the stream even when it is small, to keep its place behind what went there before.
+        ``stream``: over the stream even when it is small, to keep its place behind what went there before. ``now``:
+        without waiting for the end of the turn.
         """
         env = self._env
         frame.stamp = env.hlc.sent()
@@ -135,7 +135,14 @@ class Outbox:
             for delay_s in delays:
                 serial = self._later(delay_s, peer, frame, stream)
             return serial
-        return self._enqueue(peer, frame, stream)
+        if stream or not now:
+            return self._enqueue(peer, frame, stream)
+        if peer.outbox:  # these go first
+            self._enqueue(peer, frame, stream)
+            self.flush()
+        else:
+            self._send_datagram(peer, [self._codec.enclose(frame)])
+        return 0
 
     @staticmethod
     def is_remote(peer: Peer) -> bool:
@@ -203,21 +210,15 @@ class Outbox:
             return self._enqueue_stream(peer, frame)
         peer.outbox.append(self._codec.enclose(frame))
         if peer not in self._dirty:
-            if not self._dirty and not self._held:
+            if not self._dirty:
                 self._flushing = self._loop.call_soon(self._flush)
             self._dirty[peer] = None
         return 0
 
-    def hold(self) -> None:
-        """The caller sends some messages and then calls :meth:`flush`, in this turn of the loop."""
-        self._held = True
-
     def flush(self) -> None:
         """Send now what would go when this turn of the loop ends."""
-        self._held = False
-        if self._dirty:
-            if self._flushing is not None:
-                self._flushing.cancel()
+        if self._flushing is not None:
+            self._flushing.cancel()
             self._flush()
 
     def _flush(self) -> None:

@@ -287,47 +287,46 @@ class Groups:
             self._send()
 
     def _take(self) -> list[_Work]:
-        """Take the work of the marked groups from their cores, as much as a turn and the disk allow."""
+        """Take the work of the marked groups from their cores, as much as a turn and the disk allow.
+
+        Returns what is to be written or applied. Most work consists of messages only, and is done here.
+        """
         marked, work, now_s = self._marked, [], self._loop.time()
         while marked and self._taken < TURN_ENTRIES_MAX and self._unsynced_size <= UNSYNCED_SIZE_BYTES_MAX:
             group = next(iter(marked))
             del marked[group]
             self._busy = group.name
             raft, ready = group.raft, group.ready(now_s)
-            if raft is None or ready is None:
-                self._arm(group)
-                continue
-            if ready.messages:
-                self._gather(group, ready.messages)
-            size = 0
-            if not ready.idle:
-                self._taken += len(ready.committed)
-                size = _weight(ready)
-                self._unsynced_size += size
-            work.append((group, raft, ready, size))
+            if raft is not None and ready is not None:
+                if ready.messages:
+                    self._gather(group, ready.messages)
+                if not ready.idle:
+                    self._taken += len(ready.committed)
+                    size = _weight(ready)
+                    self._unsynced_size += size
+                    work.append((group, raft, ready, size))
+                    continue
+                if ready.must_sync and ready.messages_synced:
+                    self._await_sync((group, raft, ready, 0))
+                elif ready.messages_synced:
+                    self._gather(group, ready.messages_synced)
+            self._arm(group)
         return work
 
     def _write(self, work: _Work) -> None:
         group, _, ready, _ = work
         self._busy = group.name
-        before = after = 0
-        if not ready.idle:
-            before = self.wal.appended
-            group.write(ready)
-            after = self.wal.appended
-        if ready.must_sync and (ready.messages_synced or after > before):
-            drop_to = group.journal.take_drop()
-            self._unsynced.append((self.wal.appended, work, drop_to, current_cause.get()))
-            if self._syncing_s is None:
-                self._sync()
+        before = self.wal.appended
+        group.write(ready)
+        if ready.must_sync and (ready.messages_synced or self.wal.appended > before):
+            self._await_sync(work)
         elif ready.messages_synced:
             self._gather(group, ready.messages_synced)
 
     def _apply(self, work: _Work) -> None:
         group, raft, ready, _ = work
-        if not ready.idle:
-            self._busy = group.name
-            group.apply(ready)
+        self._busy = group.name
+        group.apply(ready)
         if raft.log.applied < raft.log.committed:  # one Ready has a bounded number of committed entries
             self._marked[group] = None
         self._arm(group)
@@ -337,6 +336,12 @@ class Groups:
         self.env.fatal(why)
 
     # syncs
+
+    def _await_sync(self, work: _Work) -> None:
+        """Have it reported when all that is written so far is synced."""
+        self._unsynced.append((self.wal.appended, work, work[0].journal.take_drop(), current_cause.get()))
+        if self._syncing_s is None:
+            self._sync()
 
     def _sync(self) -> None:
         self._syncing_s = self._loop.time()
@@ -393,38 +398,29 @@ class Groups:
                     batch.items.append(item)
                     batch.size += size
                     continue
-                self._cast(to)
+                self._cast(to, batch)
             self._batches[to] = _Batch(current_cause.get(), [item], size)
 
     def _send(self) -> None:
-        self._endpoint.hold()
-        for to in list(self._batches):
-            self._cast(to)
-        try:
-            self._endpoint.flush()
-        except Exception as error:  # the turn must still write the entries of the cores
-            self._lost(error)
+        batches, self._batches = self._batches, {}
+        for to, batch in batches.items():
+            self._cast(to, batch)
 
-    def _cast(self, to: str) -> None:
-        batch = self._batches.pop(to)
+    def _cast(self, to: str, batch: _Batch) -> None:
         if not self._running:
             return
         self._casts += 1
         self._messages += len(batch.items)
         token = None if batch.cause is current_cause.get() else current_cause.set(batch.cause)
         try:
-            self._endpoint.cast(node_of(to), "raft", "messages", batch.items, self.replicas.me, to)
+            self._endpoint.cast(node_of(to), "raft", "messages", batch.items, self.replicas.me, to, now=True)
         except GoStoreError as error:
             self.env.log.warning("%d messages to %s are not sent: %s", len(batch.items), to, error.message)
-        except Exception as error:  # the messages to other nodes must still be sent
-            self._lost(error)
+        except Exception as error:  # Raft tolerates lost messages, and the turn must still write the entries
+            self._loop.call_exception_handler({"message": "messages of the groups are lost", "exception": error})
         finally:
             if token is not None:
                 current_cause.reset(token)
-
-    def _lost(self, error: Exception) -> None:
-        """Report an error of the transport to the event loop and continue: Raft tolerates lost messages."""
-        self._loop.call_exception_handler({"message": "messages of the groups are lost", "exception": error})
 
     # time
 

@@ -170,6 +170,22 @@ def test_flushed_means_sent_and_sent_once(run_net: Run) -> None:
     run_net(scenario)
 
 
+def test_a_cast_for_now_leaves_at_once_and_overtakes_no_other(run_net: Run) -> None:
+    async def scenario(net: Net) -> None:
+        a, b = await net.node("a"), await net.node("b")
+        await a.endpoint.call("b", "echo", "echo", 0)
+        before = a.statistic("sent_packets_udp")
+        a.endpoint.cast("b", "echo", "echo", 1, now=True)
+        assert a.statistic("sent_packets_udp") == before + 1
+        a.endpoint.cast("b", "echo", "echo", 2)
+        a.endpoint.cast("b", "echo", "echo", 3, now=True)
+        assert a.statistic("sent_packets_udp") == before + 2
+        await until(lambda: len(b.echo.ran) == 4)
+        assert list(b.echo.ran.items()) == [("0", 1), ("1", 1), ("2", 1), ("3", 1)]
+
+    run_net(scenario)
+
+
 def test_calls_in_flight_are_bounded(run_net: Run) -> None:
     async def scenario(net: Net) -> None:
         a, b = await net.node("a", calls_in_flight_max=16), await net.node("b")

@@ -114,12 +114,12 @@ def test_what_was_handed_out_is_written_though_its_messages_cannot_be_sent(
     leader = cluster.wait_leader()
     failed: list[int] = []
 
-    def fail() -> None:
+    def fail(*arguments: Any) -> None:
         failed.append(1)
         monkeypatch.undo()
         raise ValueError("an address of another family")
 
-    monkeypatch.setattr(cluster.groups[leader]._endpoint, "flush", fail)
+    monkeypatch.setattr(cluster.groups[leader]._endpoint._outbox, "_send_datagram", fail)
     cluster.propose(leader, 1)
     assert failed
     assert "an address of another family" in world.trouble(), "it is seen"
@@ -162,10 +162,10 @@ def test_messages_that_cannot_be_sent_to_one_keep_nobody_else_waiting(
     endpoint = cluster.groups[leader]._endpoint
     cast = endpoint.cast
 
-    def fail(to: str, *arguments: Any) -> Any:
+    def fail(to: str, *arguments: Any, **options: Any) -> Any:
         if to == first:
             raise ValueError("nobody has thought of this")
-        return cast(to, *arguments)
+        return cast(to, *arguments, **options)
 
     monkeypatch.setattr(endpoint, "cast", fail)
     cluster.propose(leader, 1)
