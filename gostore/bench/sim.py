@@ -10,6 +10,8 @@ Within two minutes of one core:
 * *network events a core second*: a bare model of SWIM, forty members that probe each other: the engine without a node.
 * *protocol messages a core second*: twenty nodes of a user's class that ask each other, events included.
 * *fresh world*: a simulated cluster of five, made and closed, nothing started.
+* *graded protocol messages a core second*: the same twenty nodes as a lab runs them. Their trace is not hashed, and
+  nothing is noted for a recording or for pictures.
 
 With ``--full``, within half an hour:
 
@@ -78,13 +80,14 @@ PORT: Final = 7_000
 
 def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]) -> list[Case]:
     """The cases of the benchmark; the first ones are medians of ``rounds``. ``full``: those that take long, too."""
-    rates, events, messages, worlds = [], [], [], []
+    rates, events, messages, worlds, graded = [], [], [], [], []
     for number in range(rounds):
         rate, rate_events = run_rate()
         rates.append(rate)
         events.append(swim_rate())
         messages.append(protocol_rate())
         worlds.append(world_ms())
+        graded.append(protocol_rate(graded=True))
         progress(
             f"round {number + 1} of {rounds}: {rate:.1f} virtual s and {rate_events:,.0f} callbacks a core second; "
             f"bare SWIM {events[-1]:,.0f} network events, a protocol {messages[-1]:,.0f} messages a core second; "
@@ -96,6 +99,7 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
         _case("network events, bare SWIM", "1/core s", statistics.median(events), EVENTS_A_CORE_S_MIN),
         _case("protocol messages", "1/core s", statistics.median(messages), PROTOCOL_MESSAGES_A_CORE_S_MIN),
         _case("fresh world, 5 nodes", "ms", statistics.median(worlds), WORLD_MS_MAX, less_is_better=True),
+        _case("graded protocol messages", "1/core s", statistics.median(graded)),
     ]  # fmt: skip
     return quick + full_cases(progress) if full else quick
 
@@ -219,9 +223,11 @@ class Asker:
             self.answers += 1
 
 
-def protocol_rate() -> float:
-    """Messages of a user's protocol a core second."""
-    with simulate(ASKERS, protocol=Asker, seed=1) as cluster:
+def protocol_rate(*, graded: bool = False) -> float:
+    """Messages of a user's protocol a core second. ``graded``: without a hash and notes, as in a lab."""
+    with simulate(ASKERS, protocol=Asker, seed=1, hashed=not graded) as cluster:
+        if graded:
+            cluster.forgo_notes()
         before = cluster.sim.trace.messages
         with _core_seconds() as spent:
             cluster.sleep_sync(ASK_RUN_S)

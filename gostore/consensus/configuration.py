@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import repeat
 from typing import Any, Final
 
@@ -23,6 +24,9 @@ import msgpack
 
 MEMBERS_MAX: Final = 64
 """Names in one configuration; every one of them is sent every entry by the leader."""
+
+UNPACKED_MAX: Final = 256
+"""Configurations that are kept unpacked. A replica reads each one several times: it checks, appends and applies it."""
 
 
 def _majority(voters: Iterable[str], numbers: Mapping[str, int]) -> int:
@@ -113,6 +117,7 @@ class Configuration:
         return payload
 
     @classmethod
+    @lru_cache(maxsize=UNPACKED_MAX)
     def unpack(cls, payload: bytes) -> Configuration:
         """Raises ``ValueError`` on anything that :meth:`pack` did not make."""
         try:

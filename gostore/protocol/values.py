@@ -25,6 +25,8 @@ TUPLES_DEEP_MAX: Final = 100
 _TUPLE: Final = 1
 _VALUE: Final = 2
 
+_TUPLES: Final = (tuple, OtherNodes)
+
 _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
     (int, int.__int__),
     (str, str.__str__),  # str() of an enum's member is its name
@@ -81,12 +83,12 @@ def disclosed(value: msgpack.ExtType) -> Any:
 
 def _other(depth: int, value: Any) -> Any:
     """What stands for a value that the packer does not know, within so many tuples."""
-    if isinstance(value, tuple | OtherNodes):
+    if isinstance(value, _TUPLES):
         if depth == TUPLES_DEEP_MAX:
             raise RecursionError
         if depth == len(_packers) - 1:
             _packers.append(_new_packer(depth + 1))
-        return msgpack.ExtType(_TUPLE, _packers[depth + 1].pack(list(value)))
+        return msgpack.ExtType._make((_TUPLE, _packers[depth + 1].pack(list(value))))  # without its checks
     if isinstance(value, dict):
         return dict(value)
     if isinstance(value, list):

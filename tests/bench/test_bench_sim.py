@@ -14,7 +14,7 @@ def test_what_takes_long_is_measured_on_request(monkeypatch: pytest.MonkeyPatch)
         "run_rate": (10.0, 5.0), "swim_rate": 48_000.0, "protocol_rate": 37_800.0, "world_ms": 10.0,
         "memory_growth_mb": 4.0, "members_idle": (70.0, 90.0),
     }.items():  # fmt: skip
-        monkeypatch.setattr(bench_sim, name, lambda *_, measured=measured: measured)
+        monkeypatch.setattr(bench_sim, name, lambda *_, measured=measured, **__: measured)
     quick = bench_sim.bench_sim(rounds=3, full=False, progress=print)
     full = bench_sim.bench_sim(rounds=1, progress=print)
     assert [(case["ours"], case["ratio"]) for case in quick] == [
@@ -22,9 +22,10 @@ def test_what_takes_long_is_measured_on_request(monkeypatch: pytest.MonkeyPatch)
         (48_000.0, 1.0),
         (37_800.0, 1.0),
         (10.0, 2.0),
+        (37_800.0, None),
     ]
-    assert full[:4] == quick
-    assert [(case["name"], case["ratio"]) for case in full[4:]] == [
+    assert full[:5] == quick
+    assert [(case["name"], case["ratio"]) for case in full[5:]] == [
         ("growth over 1,000 seeds", 4.0), ("1,000 idle members, 60 virtual s", 2.0), ("1,000 members ready", None),
     ]  # fmt: skip
 
