@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import wire
@@ -87,7 +87,8 @@ class Runtime:
         self.requests = 0
         self.running = 0
         self.size_bytes = 0
-        self.waiting: deque[Job] = deque()
+        self.waiting: deque[tuple[Job, Context]] = deque()
+        """Each with the context in which it came: it must inherit nothing from the request that makes room for it."""
 
 
 class Dispatcher:
@@ -165,7 +166,7 @@ class Dispatcher:
         if runtime.running < RUNNING_MAX:
             self._launch(job)
         else:
-            runtime.waiting.append(job)
+            runtime.waiting.append((job, copy_context()))
 
     async def finish(self) -> None:
         """Refuse new requests of other processes, and return when all that had come before are answered."""
@@ -271,7 +272,8 @@ class Dispatcher:
         runtime.size_bytes -= job.frame.size_bytes
         runtime.running -= 1
         if runtime.waiting:
-            self._launch(runtime.waiting.popleft())
+            following, context = runtime.waiting.popleft()
+            context.run(self._launch, following)
         elif self._finished is not None:
             self._note_finished(self._finished)
 

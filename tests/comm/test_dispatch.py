@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from contextvars import ContextVar
 
 import pytest
 
+from gostore.comm import Call, remote, service
 from gostore.core.errors import InternalError
 
 from .conftest import Net, Run, until
@@ -37,5 +39,34 @@ def test_a_handler_in_which_something_was_cancelled_answers(run_net: Run) -> Non
         with pytest.raises(InternalError, match=r"echo\.cancels at b: .* was cancelled"):
             await a.endpoint.call("b", "echo", "cancels")
         assert b.statistic("handlers_running") == 0
+
+    run_net(scenario)
+
+
+def test_a_request_that_has_waited_inherits_nothing_from_the_one_before(
+    run_net: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gostore.comm.dispatch.RUNNING_MAX", 1)
+    user: ContextVar[str] = ContextVar("user", default="nobody")
+
+    @service("desk")
+    class Desk:
+        def __init__(self) -> None:
+            self.open = asyncio.Event()
+
+        @remote
+        async def enter(self, call: Call, name: str) -> str:
+            before = user.get()
+            user.set(name)
+            await self.open.wait()
+            return before
+
+    async def scenario(net: Net) -> None:
+        a, b, desk = await net.node("a"), await net.node("b"), Desk()
+        b.endpoint.register(desk)
+        asked = [asyncio.ensure_future(a.endpoint.call("b", "desk", "enter", name)) for name in ("Ada", "Bo")]
+        await until(lambda: b.statistic("requests_desk") == 2)
+        desk.open.set()
+        assert [reply.value for reply in await asyncio.gather(*asked)] == ["nobody", "nobody"]
 
     run_net(scenario)
