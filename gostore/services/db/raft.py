@@ -31,7 +31,7 @@ from typing import Any, Final
 
 from gostore.cluster.members import NodeState
 from gostore.cluster.view import View
-from gostore.comm import Reply
+from gostore.comm import Call, Reply, current_call
 from gostore.consensus.ready import LEADER
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner
 from gostore.services.db.moves import Move, can_go_on, next_move, plan
@@ -56,8 +56,8 @@ it."""
 
 GONE: Final = (NodeState.OFFLINE, NodeState.LEFT)
 
-witness: ContextVar[tuple[str, bytes] | None] = ContextVar("witness", default=None)
-"""The node that has passed on the read on which the running task works, and its testimony."""
+witnessed: ContextVar[Call | None] = ContextVar("witnessed", default=None)
+"""A read that another node has passed on, with its testimony as ``data``."""
 
 
 class RaftReplication:
@@ -186,8 +186,15 @@ class RaftReplication:
         if self._group.role != LEADER:
             leader = self.primary
             raise self._refer(NotOwner(f"shard {self._shard.shard}: its leader is {leader}", owner=leader))
-        if (said := witness.get()) is None or not self._group.is_confirmed_by(*said):
+        if not self._has_witness():
             await self._group.read_barrier(deadline_s)
+
+    def _has_witness(self) -> bool:
+        call = witnessed.get()
+        # Other work may inherit the variable, but a testimony says nothing about a read that began after it.
+        if call is None or call is not current_call.get() or call.finished:
+            return False
+        return self._group.is_confirmed_by(call.source, call.data)
 
     async def handle(self, source: str, message: list[Any], data: bytes) -> Reply:
         if message == ["members"]:

@@ -25,7 +25,7 @@ from gostore.services.db.database import LINEARIZABLE, Database, Wanted, wrong_s
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
 from gostore.services.db.memory import Memory, adds, refusal
-from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witness
+from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witnessed
 from gostore.services.db.replication import Replication, together
 from gostore.services.db.router import RETRIED, Router, answer_by
 from gostore.services.db.shard import Shard, ShardContext
@@ -272,7 +272,7 @@ class DbService:
     async def shard(self, call: Call, number: int, function: str, args: list[Any]) -> Any:
         """A request for a shard that this node should lead. Raises ``NotOwner`` if it does not."""
         if call.data:
-            witness.set((call.source, call.data))
+            witnessed.set(call)
         now_s = asyncio.get_running_loop().time()
         return await self._serve(number, function, args, answer_by(call.deadline_s, now_s))
 

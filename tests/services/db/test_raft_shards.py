@@ -18,10 +18,11 @@ from gostore.core.errors import (
     ConfigError,
     Conflict,
     GoStoreError,
+    NotOwner,
     Unavailable,
 )
 from gostore.core.keyvalue import Versioned
-from gostore.services.db.raft import GROUPS_FROM
+from gostore.services.db.raft import GROUPS_FROM, RaftReplication
 from gostore.sim.world import World
 
 from .bed import Cluster, begin, play, put, until
@@ -74,6 +75,42 @@ def test_a_read_that_a_follower_passes_on_needs_no_message_of_the_group(read: st
                 asked.clear()
                 await getattr(cluster.db(name), read)("t", key)
                 assert ((leader, 0) in asked) == (name == leader)
+
+    play(scenario)
+
+
+def test_a_testimony_confirms_no_read_that_begins_after_its_own() -> None:
+    """A task that the first read leaves behind has its context variables."""
+
+    async def scenario(cluster: Cluster) -> None:
+        db = await begin(cluster)
+        await cluster.settled()
+        key, leader = cluster.key_of(0), cluster.primary(0)
+        others = [name for name in cluster.names if name != leader]
+        await db.commit([], [put(key, 1)])
+        await cluster.db(others[0]).get("t", key)
+        replication = cluster.services[leader].replicas[0].replication
+        await until(lambda: replication.status().details["quiet"])
+        overwritten, later = asyncio.Event(), []
+
+        async def read_later() -> None:
+            await until(overwritten.is_set)
+            await original(replication, asyncio.get_running_loop().time() + 1.0)
+
+        async def read_barrier(self: RaftReplication, deadline_s: float) -> None:
+            later.append(asyncio.create_task(read_later()))
+            await original(self, deadline_s)
+
+        original = RaftReplication.read_barrier
+        with patch.object(RaftReplication, "read_barrier", read_barrier):
+            await cluster.db(others[0]).get("t", key)
+        cluster.world.net.partition([leader], others)
+        await cluster.db(others[0]).commit([], [put(key, 2)], timeout_s=10.0)
+        assert replication.role == "primary", "it does not know yet"
+        overwritten.set()
+        [task] = later
+        await until(task.done)
+        assert isinstance(task.exception(), NotOwner | Unavailable)
 
     play(scenario)
 
