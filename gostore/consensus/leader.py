@@ -529,7 +529,7 @@ class Leadership:
         for name, progress in self.progress.items():
             progress.quiet = progress.quiet and idle
             if spares and progress.round >= before > 0 and progress.match == self._log.last.index:
-                progress.heard_s = now_s
+                progress.heard_s = now_s + self._tunables.heartbeat_s / 2  # as if it had answered
                 self._send_heartbeat(name, progress, 0)
             else:
                 self._retry(progress, now_s)

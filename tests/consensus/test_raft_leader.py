@@ -233,7 +233,8 @@ def test_only_an_acknowledgement_with_news_is_work() -> None:
 
 def asked_next(bench: Bench, answering: tuple[str, ...]) -> list[str]:
     """The next heartbeat, which these followers answer if they are asked; returns all that are asked."""
-    beats = kinds(bench.at(bench.now_s + TUNABLES.heartbeat_s), Heartbeat)
+    beats = kinds(bench.at(bench.raft.deadline_s), Heartbeat)
+    bench.now_s += 0.001
     assert [to for to, _ in beats] == (["n2", "n3"] if bench.raft.role == LEADER else [])
     for to, heartbeat in beats:
         if heartbeat.round and to in answering:
@@ -263,6 +264,6 @@ def test_followers_that_fall_silent_are_asked_for_a_whole_time_out_before_the_le
     bench.settle()
     for _ in range(answered):
         asked_next(bench, ("n2", "n3"))
-    asked = [asked_next(bench, ()) for _ in range(5)]
-    assert asked.count(["n2", "n3"]) == TUNABLES.election_timeout_s / TUNABLES.heartbeat_s - 1
+    asked = [asked_next(bench, ()) for _ in range(6)]
+    assert asked.count(["n2", "n3"]) == TUNABLES.election_timeout_s / TUNABLES.heartbeat_s
     assert bench.raft.role != LEADER
