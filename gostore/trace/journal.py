@@ -144,9 +144,9 @@ class Journal(SyncTwins):
         """Free the memory of forgotten messages. Whoever adds messages calls it now and then."""
         self._kept.trim()
 
-    def _since(self, position: int) -> tuple[Event, ...]:
+    def _since(self, position: int) -> list[Event]:
         """What is kept of the events from a position on."""
-        return self._kept.read()[max(position - self.forgotten, 0) :] if position < self.position else ()
+        return self._kept.latest(self.position - position, lambda event: True)
 
     def subscribe(self, callback: Callable[[Event], None], kinds: Container[str] = KINDS) -> Callable[[], None]:
         """Call ``callback`` for every new event of these kinds, on the client's event loop; it must not block.
@@ -202,13 +202,7 @@ class Journal(SyncTwins):
     def recent(self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None) -> list[Event]:
         """The last ``count`` events in the order of their arrival, oldest first."""
         wanted = _check_kinds(kinds)
-        found: list[Event] = []
-        for event in reversed(self._kept.read()):
-            if len(found) >= count:
-                break
-            if (wanted is None or event.kind in wanted) and node in (None, event.node):
-                found.append(event)
-        return found[::-1]
+        return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
 
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:
         """All events of these kinds, sorted by their stamps. Raises :class:`BadRequest` for an unknown kind."""

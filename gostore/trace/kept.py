@@ -1,7 +1,7 @@
 """The latest events of a journal, in the order of their arrival.
 
-Most messages of a long simulation are never read. So a message arrives as plain values, and becomes an event when the
-journal is next read. Until then the values of all messages share one flat list: with an object for each, Python's
+Most messages of a long simulation are never read. So a message arrives as plain values, and becomes an event when it
+is read. Until then the values of all messages share one flat list: with an object for each, Python's
 garbage collector would take a tenth of a simulation's time.
 
 One thread adds events, and any thread may read them. Adding takes no lock, as a list or deque is extended in one step.
@@ -12,6 +12,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
+from itertools import chain, islice
 from typing import Any, Final
 
 from gostore.core.events import Event, Fields
@@ -37,7 +38,7 @@ class KeptEvents:
         self.size_max = size_max
         self._events: deque[Event] = deque(maxlen=size_max)
         self._unread: list[Any] = []
-        """What came after ``_events``: messages, and the events that arrived between them."""
+        """What came after ``_events``: messages, and events, of which the other values are None."""
         self._added = 0
         """How many went straight into ``_events``."""
         self._taken = 0
@@ -76,6 +77,25 @@ class KeptEvents:
                 entries = zip(*(values,) * _WIDTH, strict=True)
                 self._take(end, [entry[0] if entry[1] is None else event_of(*entry) for entry in entries])
             return tuple(self._events)
+
+    def latest(self, count: int, fits: Callable[[Event], bool]) -> list[Event]:
+        """The last ``count`` that fit, oldest first. Earlier messages remain unread."""
+        found: list[Event] = []
+        with _lock:
+            unread = map(self._read_at, reversed(range(0, len(self._unread), _WIDTH)))
+            for event in islice(chain(unread, reversed(tuple(self._events))), self.size_max):
+                if len(found) >= count:
+                    break
+                if fits(event):
+                    found.append(event)
+        return found[::-1]
+
+    def _read_at(self, place: int) -> Event:
+        """The entry that begins at this place of the flat list."""
+        entry = self._unread[place : place + _WIDTH]
+        event: Event = entry[0] if entry[1] is None else event_of(*entry)
+        self._unread[place : place + _WIDTH] = (event, *_PADDING)
+        return event
 
     def _take(self, end: int, events: Iterable[Event]) -> None:
         """The unread values before ``end`` have become these events."""

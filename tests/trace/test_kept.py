@@ -26,7 +26,9 @@ def started(seq):
     return Event("n1", seq, "node_started", seq, 0.5, None, {"incarnation": 1})
 
 
-@given(st.integers(1, 6), st.lists(st.sampled_from(["message", "message", "event", "trim", "read"]), max_size=60))
+@given(
+    st.integers(1, 6), st.lists(st.sampled_from(["message", "message", "event", "trim", "read", "latest"]), max_size=60)
+)
 def test_it_is_the_end_of_all_that_was_added(size_max, steps):
     kept, added = KeptEvents(size_max), []
     for seq, step in enumerate([*steps, "read"], 1):
@@ -38,6 +40,9 @@ def test_it_is_the_end_of_all_that_was_added(size_max, steps):
             kept.add(added[-1])
         elif step == "trim":
             kept.trim()
+        elif step == "latest":
+            sent = [event for event in added[-size_max:] if event.kind == "send"]
+            assert kept.latest(2, lambda event: event.kind == "send") == sent[-2:]
         else:
             assert list(kept.read()) == added[-size_max:]
         assert kept.arrived == len(added)
@@ -46,9 +51,18 @@ def test_it_is_the_end_of_all_that_was_added(size_max, steps):
 def test_a_message_becomes_an_event_once():
     kept = KeptEvents(10)
     kept.add_message(message(2))
-    [event] = kept.read()
+    [event] = kept.latest(1, bool)
+    assert kept.read()[0] is event
     assert kept.read()[0] is event
     assert (event.cause, event.data["from"]) == (("n2", -2), "n2")
+
+
+def test_a_look_at_the_latest_events_makes_no_others():
+    kept, made = KeptEvents(1_000), []
+    for seq in range(1, 1_000):
+        kept.add_message(("n1", seq, "send", seq, 0.5, lambda *parts: made.append(parts) or {}, "n2", seq, "a", 1, b""))
+    assert [event.seq for event in kept.latest(2, bool)] == [998, 999]
+    assert len(made) <= 3
 
 
 def test_threads_that_read_meanwhile_see_each_event_once_and_in_order():
