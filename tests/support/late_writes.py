@@ -31,6 +31,7 @@ SOURCE: Final = Path(__file__).parents[1] / "formats" / "v1" / "log"
 """A local directory with some small files."""
 HTTP_PATIENCE_S: Final = 5.0
 LATE_S: Final = TIMEOUT_S
+CROWD: Final = "/crowd"
 CROWD_MAX: Final = 200
 
 
@@ -173,7 +174,7 @@ async def _scenario(
     await cluster.wait_settled(60.0)
     after = await _tree(fs)
     wrong = [f"{path}: {before.get(path)!r:.20} became {after.get(path)!r:.20}" for path in sorted({*before, *after})
-             if before.get(path) != after.get(path) and path != "/busy"]  # fmt: skip
+             if before.get(path) != after.get(path) and path != "/busy" and not path.startswith(CROWD)]  # fmt: skip
     return [*wrong, *committed_twice(cluster.events)]
 
 
@@ -185,7 +186,13 @@ async def _crowd_out(cluster: SimCluster, connection: Connection) -> None:
         if all(one._sessions_dropped and not any(first in name for name in one._sessions) for one in machines):
             return
         connection.file_requests = RequestIds(f"other{number}.files")
-        await cluster.fs.write(f"/crowd{number}/f", b"x")
+        try:
+            await cluster.fs.write(f"{CROWD}{number}/f", b"x")
+        except GoStoreError as error:
+            # If it was repeated because its shard got another leader, a log that has forgotten clients cannot tell
+            # whether it has seen this one before.
+            if error.definite:
+                raise
     raise AssertionError("the logs remember more clients than the test has")
 
 

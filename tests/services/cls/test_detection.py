@@ -14,7 +14,8 @@ from .worlds import Cluster
 
 LOSS = 0.05
 CRASHES = 30
-MORE_CRASHES = 300
+MORE_CRASHES = 900
+"""One in 400 takes longer than the target. Of fewer crashes, more than a hundredth would do so by chance."""
 AGREED_S_MAX = 2.5
 QUIET_MINUTES = 20
 
