@@ -39,7 +39,6 @@ from random import Random
 from typing import Any, Final
 
 from gostore.check.history import History
-from gostore.testbed.attributes import Attributes
 from gostore.trace.journal import Journal
 
 # The header lies directly before the object: two words, of which the second carries flags in its low bits
@@ -56,7 +55,7 @@ _DEAD_ENDS: Final = frozenset(
         # These refer to nothing of interest,
         *(types.BuiltinFunctionType, Random),
         # these to all that was ever recorded, which is most of what there is,
-        *(Journal, History, Attributes),
+        *(Journal, History),
         # and these lead out of the world (a frame, to those that called it).
         *(types.ModuleType, type, types.FrameType, logging.Logger, logging.RootLogger),
     }

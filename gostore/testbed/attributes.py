@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
+from gostore.protocol.values import short
+
 CALLBACKS_MAX: Final = 2_000
 CHARACTERS: Final = 60
 PARTS_MAX: Final = 12
@@ -52,8 +54,6 @@ class Attributes:
 
 def glimpse(value: Any) -> str:
     """A short text of a value; of a large collection its beginning and its length."""
-    from gostore.protocol.values import short  # a simulation of the store loads no protocols
-
     if isinstance(value, _COLLECTIONS) and len(value) > PARTS_MAX:
         some = short(list(islice(value.items() if isinstance(value, dict) else value, PARTS_MAX)), CHARACTERS - 8)
         return f"{len(value)}: {some}"
