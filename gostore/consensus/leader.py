@@ -576,11 +576,9 @@ class Leadership:
         self.progress.pop(name, None)
 
     def _has_quorum(self, now_s: float) -> bool:
-        heard = {self._name: 1}
-        for name, progress in self.progress.items():
-            if not self._is_silent(progress, now_s):
-                heard[name] = 1
-        return self._log.configuration.reached(heard) == 1
+        heard = {name: not self._is_silent(progress, now_s) for name, progress in self.progress.items()}
+        heard[self._name] = True
+        return self._log.configuration.won(heard)
 
     def _idle(self, now_s: float) -> bool:
         log = self._log

@@ -31,7 +31,6 @@ SOURCE: Final = Path(__file__).parents[1] / "formats" / "v1" / "log"
 """A local directory with some small files."""
 HTTP_PATIENCE_S: Final = 5.0
 LATE_S: Final = TIMEOUT_S
-CROWD: Final = "/crowd"
 CROWD_MAX: Final = 200
 
 
@@ -157,8 +156,9 @@ async def _scenario(
         return [f"{request}: {error}"]
     connection.is_usable = lambda name: name != LATE  # what follows is not to fail
     await CHANGES[change](fs)
+    in_doubt = ["/busy"]
     if forgotten:
-        await _crowd_out(cluster, connection)
+        in_doubt += await _crowd_out(cluster, connection)
         await asyncio.sleep(LATE_S)
     before = await _tree(fs)
     if fault in {"pause", "asleep"}:
@@ -174,25 +174,27 @@ async def _scenario(
     await cluster.wait_settled(60.0)
     after = await _tree(fs)
     wrong = [f"{path}: {before.get(path)!r:.20} became {after.get(path)!r:.20}" for path in sorted({*before, *after})
-             if before.get(path) != after.get(path) and path != "/busy" and not path.startswith(CROWD)]  # fmt: skip
+             if before.get(path) != after.get(path) and path not in in_doubt]  # fmt: skip
     return [*wrong, *committed_twice(cluster.events)]
 
 
-async def _crowd_out(cluster: SimCluster, connection: Connection) -> None:
-    """Other clients write, until each log has forgotten the first one."""
+async def _crowd_out(cluster: SimCluster, connection: Connection) -> list[str]:
+    """Other clients write, until each log has forgotten the first one. Returns the paths that may be written later."""
+    in_doubt: list[str] = []
     first = connection.file_requests.client
     machines = [shard.machine for shard in cluster._machines["n1"].app.db._shards]
     for number in range(CROWD_MAX):
         if all(one._sessions_dropped and not any(first in name for name in one._sessions) for one in machines):
-            return
+            return in_doubt
         connection.file_requests = RequestIds(f"other{number}.files")
         try:
-            await cluster.fs.write(f"{CROWD}{number}/f", b"x")
+            await cluster.fs.write(f"/crowd{number}/f", b"x")
         except GoStoreError as error:
             # If it was repeated because its shard got another leader, a log that has forgotten clients cannot tell
             # whether it has seen this one before.
             if error.definite:
                 raise
+            in_doubt += f"/crowd{number}", f"/crowd{number}/f"
     raise AssertionError("the logs remember more clients than the test has")
 
 
