@@ -1,28 +1,28 @@
-"""Consensus: one Raft core for every group of a node. A driver performs what it hands out.
+"""Raft consensus: one pure core for each group of a node, and a driver that performs the cores' I/O.
 
-A driver of one group, without batching over groups::
+A minimal driver for a single group, without batching across groups::
 
     raft = Raft(name, restored, storage, PROFILES["lan"], env.rng, loop.time())
-    raft.campaign(loop.time())                # the first on the preference list of a fresh group
+    raft.campaign(loop.time())                # only on the first node of a new group's preference list
 
     async def work():                         # after every input: receive, propose, read, timeout, persisted, ...
         while (ready := raft.ready(loop.time())) is not None:
-            send(ready.messages)              # may go before the sync
+            send(ready.messages)              # may be sent before the sync
             write(ready.hard_state, ready.chunks, ready.truncate_from, ready.entries)
             if ready.chunks and ready.chunks[-1].done:
-                machine.restore(chunks)       # those of this snapshot, collected since its number 0
+                machine.restore(chunks)       # all chunks of this snapshot, collected since chunk 0
             for entry in ready.committed:
                 outcome = machine.apply(entry)  # resolves the waiter of (entry.index, entry.term), if there is one
             for read in ready.reads:
                 ...                           # resolves the waiter of read.context
             if ready.must_sync:
-                await wal.sync()              # other groups, and other work of this one, may go on meanwhile
+                await wal.sync()              # this group and others may keep working meanwhile
             send(ready.messages_synced)
             raft.persisted(ready.number, loop.time())
-        timer.set(raft.deadline_s)            # raft.timeout(loop.time()) then
+        timer.set(raft.deadline_s)            # call raft.timeout(loop.time()) when it fires
 
-A driver that does not wait for the sync takes the next Ready meanwhile, writes it behind the first, and reports both in
-order. See :class:`Ready` for the rules, :class:`Raft` for the inputs, and :class:`Restored` for the start.
+A driver need not wait for the sync. It may take the next Ready meanwhile, write it after the first, and report both in
+order. :class:`Ready` gives the rules, :class:`Raft` the inputs, and :class:`Restored` the state at startup.
 """
 
 from gostore.consensus.configuration import Configuration
@@ -54,7 +54,7 @@ from gostore.consensus.ready import (
 from gostore.consensus.tunables import CHUNK_SIZE_BYTES_MAX, PROFILES, Paced, RaftTunables
 
 Entry, Tunables = LogEntry, RaftTunables
-"""Their former names."""
+"""Old names of :class:`LogEntry` and :class:`RaftTunables`, kept as aliases."""
 
 __all__ = [
     "CANDIDATE",

@@ -1,15 +1,18 @@
-"""Who belongs to a group, and what a majority of it is. Pure.
+"""The membership of a Raft group (voters and learners) and its quorum calculations. Pure.
 
-Membership changes by *joint consensus* (Ongaro, Ousterhout: "In Search of an Understandable Consensus Algorithm", 2014,
-section 6), and not one server at a time. Why: a replica that moves is exchanged in one change, without a moment with an
-even number of voters, in which one failure more would stop the group; any set of masters can follow any other after a
-disaster; and there is one mechanism, whose safety does not hang on the sizes of two majorities (the rule for single
-servers had a hole, see Ongaro's note of 2015 to raft-dev). The price is a second entry per change.
+Membership changes use *joint consensus* (Ongaro, Ousterhout: "In Search of an Understandable Consensus Algorithm",
+2014, section 6) instead of single-server changes, for three reasons:
 
-A change of voters is two entries. With the first, which names the new ``voters`` and the old ones as ``outgoing``,
-every decision needs a majority of both. When it is committed the leader appends the second, without ``outgoing``. A
-configuration is in force at a replica as soon as it stands in its log, committed or not, and no longer when the entry
-is truncated. A change that touches only learners decides nothing and is one entry.
+* A replica moves to another node in one change. The group never passes through an even number of voters, where one more
+  failure would stop it.
+* After a disaster, any set of masters can replace any other.
+* There is only one mechanism, and its safety does not depend on the sizes of two majorities. (The single-server rule
+  had a bug; see Ongaro's 2015 post to raft-dev.)
+
+The cost is a second log entry per change. The first entry lists the new ``voters``, and the old ones as ``outgoing``;
+from then on every decision needs a majority of both sets. Once it is committed, the leader appends the second entry,
+without ``outgoing``. A configuration takes effect at a replica as soon as it is in that replica's log, committed or
+not, and is undone if the entry is truncated. A change that affects only learners changes no quorum and takes one entry.
 """
 
 from __future__ import annotations
@@ -23,24 +26,27 @@ from typing import Any, Final
 import msgpack
 
 MEMBERS_MAX: Final = 64
-"""Names in one configuration; every one of them is sent every entry by the leader."""
+"""Maximum number of members in a configuration. The leader sends every entry to each of them."""
 
 UNPACKED_MAX: Final = 256
-"""Configurations that are kept unpacked. A replica reads each one several times: it checks, appends and applies it."""
+"""Size of the cache of deserialized configurations. A replica reads each one several times, to validate, append and
+apply it.
+"""
 
 
 def _majority(voters: Iterable[str], numbers: Mapping[str, int]) -> int:
-    """The largest number that a majority of the voters has reached; who is missing has reached 0."""
+    """Return the largest value in ``numbers`` that a majority of the voters has reached. Missing voters count as 0."""
     reached = sorted(map(numbers.get, voters, repeat(0)), reverse=True)
     return reached[len(reached) // 2]
 
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """``voters`` decide; ``learners`` only follow. ``outgoing``: the voters before, while a change is under way.
+    """The members of a Raft group: ``voters`` count toward quorums, and ``learners`` only receive the log.
 
-    The order of the names is kept: it is the caller's order of preference. One that is voter before and learner after
-    a change is in ``outgoing`` and in ``learners``. No voters at all: this replica was told of no group yet.
+    ``outgoing`` holds the previous voters during a joint-consensus change. A voter that is being demoted to learner is
+    in both ``outgoing`` and ``learners``. Names keep their order, which is the caller's order of preference. A
+    configuration without voters means that the replica does not know its group's members yet.
     """
 
     voters: tuple[str, ...] = ()
@@ -48,7 +54,7 @@ class Configuration:
     outgoing: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        """Raises ``ValueError`` when a name is twice where it can be once, or there are too many."""
+        """Raise ``ValueError`` for duplicate names, too many members, or members but no voters."""
         deciding = (*self.voters, *self.learners)
         if len(dict.fromkeys(deciding)) != len(deciding) or len(dict.fromkeys(self.outgoing)) != len(self.outgoing):
             raise ValueError(f"a name appears twice: voters {self.voters}, learners {self.learners}")
@@ -63,35 +69,41 @@ class Configuration:
 
     @property
     def members(self) -> tuple[str, ...]:
-        """Everybody, each once: voters, those who were, learners."""
+        """All members without duplicates: voters, then outgoing voters, then learners."""
         return tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners)))
 
     def is_voter(self, name: str) -> bool:
-        """Whether its vote counts, in either half."""
+        """Return whether ``name`` is a voter in the new or the outgoing set."""
         return name in self.voters or name in self.outgoing
 
     def reached(self, numbers: Mapping[str, int]) -> int:
-        """The largest number that a quorum has reached: of indices, rounds or anything that only grows from 0."""
+        """Return the largest value that a quorum has reached; in a joint configuration, a majority of both sets.
+
+        ``numbers`` maps members to log indices, heartbeat rounds, or any other value that only grows from 0.
+        """
         number = _majority(self.voters, numbers) if self.voters else 0
         return min(number, _majority(self.outgoing, numbers)) if self.outgoing else number
 
     def won(self, votes: Mapping[str, bool]) -> bool:
-        """Whether a quorum said yes."""
+        """Return whether a quorum has granted its vote."""
         return self.reached({name: 1 for name, vote in votes.items() if vote}) == 1
 
     def lost(self, votes: Mapping[str, bool]) -> bool:
-        """Whether no quorum can say yes any more."""
+        """Return whether so many voters have refused that a quorum is no longer possible."""
         possible = {name: int(votes.get(name, True)) for name in self.members}
         return self.reached(possible) == 0
 
     def begin(self, voters: tuple[str, ...], learners: tuple[str, ...]) -> Configuration:
-        """The first entry of a change to these; raises ``ValueError`` for what cannot be one."""
+        """Return the configuration that starts a change to these members. It is joint unless the voters stay the same.
+
+        Raises ``ValueError`` if the members do not form a valid configuration.
+        """
         if sorted(voters) == sorted(self.voters):
             return Configuration(voters, learners)
         return Configuration(voters, learners, self.voters)
 
     def end(self) -> Configuration:
-        """The second entry of a change."""
+        """Return the configuration that completes a joint change: the same members without ``outgoing``."""
         return Configuration(self.voters, self.learners)
 
     def __str__(self) -> str:
@@ -103,7 +115,7 @@ class Configuration:
 
     @classmethod
     def from_wire(cls, wire: Any) -> Configuration:
-        """Raises ``ValueError`` on anything that :meth:`to_wire` did not make."""
+        """Build a configuration from the output of :meth:`to_wire`. Raises ``ValueError`` for any other input."""
         match wire:
             case [[*voters], [*learners], [*outgoing]] if all(
                 isinstance(name, str) and name for name in (*voters, *learners, *outgoing)
@@ -112,14 +124,14 @@ class Configuration:
         raise ValueError(f"not a configuration: {wire!r:.200}")
 
     def pack(self) -> bytes:
-        """The payload of an entry of kind ``CONFIGURATION``."""
+        """Serialize the configuration as the payload of a log entry of kind ``CONFIGURATION``."""
         payload: bytes = msgpack.packb(self.to_wire(), use_bin_type=True)
         return payload
 
     @classmethod
     @lru_cache(maxsize=UNPACKED_MAX)
     def unpack(cls, payload: bytes) -> Configuration:
-        """Raises ``ValueError`` on anything that :meth:`pack` did not make."""
+        """Deserialize the output of :meth:`pack`. Raises ``ValueError`` for any other input."""
         try:
             wire = msgpack.unpackb(payload)
         except Exception as error:
@@ -128,4 +140,4 @@ class Configuration:
 
 
 NOBODY: Final = Configuration()
-"""Of a replica that was told of no group yet."""
+"""The empty configuration, held by a replica that does not know its group's members yet."""

@@ -1,6 +1,6 @@
-"""Futures that fail when their time has come, with one timer for all of a node.
+"""Deadlines for futures, using one heap and one timer per node.
 
-``asyncio.timeout`` costs 7 us, a tenth of what a command costs its leader; an entry in a heap costs half of one.
+``asyncio.timeout`` costs 7 us, a tenth of the leader's CPU time per command. A heap entry costs half a microsecond.
 """
 
 from __future__ import annotations
@@ -11,17 +11,23 @@ from collections.abc import Callable
 from typing import Any, Final
 
 SWEEP_MIN: Final = 1024
-"""Futures that are done leave the heap when their time has come, or when it has doubled; below this it is not swept."""
+"""Heap size below which growth does not trigger a sweep of completed futures.
+
+A completed future leaves the heap when its deadline passes, or when the heap has doubled since the last sweep.
+"""
 
 
 def let_fail(future: asyncio.Future[Any], error: Exception) -> None:
-    """Fail the future. If its waiter was cancelled just now, asyncio must not report the error as never retrieved."""
+    """Fail ``future`` with ``error`` and mark the error as retrieved.
+
+    Otherwise asyncio would log "exception was never retrieved" if the waiting task has just been cancelled.
+    """
     future.set_exception(error)
     future.exception()
 
 
 class Deadlines:
-    """Made on the loop that it is for."""
+    """Fails futures that are still pending at their deadline. Create it on the event loop that runs the futures."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -35,8 +41,8 @@ class Deadlines:
         return len(self._heap)
 
     def add(self, future: asyncio.Future[Any], deadline_s: float, error: Callable[..., Exception], *args: Any) -> None:
-        """Unless it is done by ``deadline_s`` (loop time), ``future`` fails with ``error(*args)``."""
-        self._number += 1  # equal times fail in the order in which they were added
+        """Fail ``future`` with ``error(*args)`` unless it is done by ``deadline_s`` (loop time)."""
+        self._number += 1  # futures with equal deadlines fail in the order they were added
         heapq.heappush(self._heap, (deadline_s, self._number, future, error, args))
         if len(self._heap) > self._sweep_at:
             self._sweep()
@@ -58,7 +64,7 @@ class Deadlines:
 
     def _on_timer(self) -> None:
         self._timer = None
-        if self._heap and self._heap[0][2].done():  # and most others are, too
+        if self._heap and self._heap[0][2].done():  # if the first is done, most others probably are too
             self._sweep()
         now_s = self._loop.time()
         while self._heap and (self._heap[0][0] <= now_s or self._heap[0][2].done()):

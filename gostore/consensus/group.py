@@ -1,17 +1,19 @@
-"""One consensus group at one node: takes requests, and answers them when its core has finished. See :mod:`.groups`.
+"""One node's replica of a Raft group, with an async interface for proposals, reads and membership changes.
 
-    group = groups.open(number, "shard 3", machine)   # replays what is there
-    group.begin(("n1", "n2", "n3"))                   # its founders, as replicas; later calls do nothing
-    group.campaign()                                  # at the first of the founders
+:mod:`gostore.consensus.groups` drives all groups of a node. Usage::
+
+    group = groups.open(number, "shard 3", machine)   # replays the existing log
+    group.begin(("n1", "n2", "n3"))                   # the initial replicas; later calls do nothing
+    group.campaign()                                  # only on the first initial replica
     outcome = await group.propose(payload, deadline_s)
-    await group.read_barrier(deadline_s)              # then this node's machine may be read, linearizably
+    await group.read_barrier(deadline_s)              # now a read of the local state machine is linearizable
     await group.change(voters, learners, deadline_s)
-    group.on_change = ...                             # role, term, leader, configuration; it serves; or holds anything
+    group.on_change = ...                             # a callback; see Group
 
-Members are named by their nodes here, and by their replicas in the core: see :mod:`.replicas`.
+This module identifies members by node name, and the core by replica name; see :mod:`gostore.consensus.replicas`.
 
-Deadlines are loop times. ``NotOwner`` (``details["owner"]``: the leader, or None) is definite, ``Unavailable`` is
-unless it says otherwise, ``Timeout`` is indefinite: what was proposed may still be applied.
+Deadlines are loop times. ``NotOwner`` is a definite error, and its ``details["owner"]`` is the leader or None.
+``Unavailable`` is definite unless marked otherwise. ``Timeout`` is indefinite: the proposal may still be applied.
 """
 
 from __future__ import annotations
@@ -36,34 +38,36 @@ if TYPE_CHECKING:
     from gostore.consensus.groups import Groups
 
 EARLY_MAX: Final = 16
-"""Peers whose vote request is kept until the group begins at this node."""
+"""Maximum number of peers whose vote requests are buffered until this node joins the group."""
 
 READERS_MAX: Final = 4096
-"""Reads that share one request for an index; more are refused as unavailable."""
+"""Maximum number of reads that share one read-index request. Further reads fail with ``Unavailable``."""
 
 PROPOSALS_MAX: Final = 4096
-"""Commands of one group that may wait for their commit at one node; more are refused as unavailable."""
+"""Maximum number of commands per group and node that await their commit. Further ones fail with ``Unavailable``."""
 
 
 SUCCESSOR_TIMEOUTS: Final = 3.0
-"""Election time-outs in which a successor is usually elected and has committed the entries that it inherits. Commands
-that wait at a deposed leader fail after this time with an unknown outcome. Larger: fewer unknown outcomes; smaller:
-clients repeat the command elsewhere sooner."""
+"""How long commands keep waiting at a deposed leader, in election timeouts, before they fail with an unknown outcome.
+
+Within this time a successor is usually elected and has committed the entries that it inherited. A larger value gives
+fewer unknown outcomes; a smaller one lets clients retry at another node sooner.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """When a group writes its state as a snapshot, and drops its log.
+    """The log compaction policy: when a group writes a snapshot of its state and drops the older log entries.
 
-    One of two conditions is sufficient:
+    Either condition triggers a compaction:
 
-    * The entries since the last snapshot have more than ``size_bytes``, and more than the state. Snapshots then write
-      at most as many bytes as entries do.
-    * There are more than ``entries`` of them, with more than a quarter of the size of the state. This bounds the replay
-      after a restart.
+    * The entries since the last snapshot are larger than both ``size_bytes`` and the state. Snapshots then write at
+      most as many bytes as entries do.
+    * There are more than ``entries`` such entries, and they exceed a quarter of the size of the state. This bounds the
+      replay after a restart.
 
-    While a live follower still needs the entries that would be dropped, the leader waits until there are twice as many.
-    Otherwise this follower would need another snapshot, and under steady writes one after the other.
+    While a live follower still needs the entries that would be dropped, the leader doubles these limits. Otherwise the
+    follower would need a snapshot, and under steady writes one snapshot after another.
     """
 
     size_bytes: int = 4 * 1024 * 1024
@@ -71,12 +75,15 @@ class Compaction:
 
     @property
     def tail_entries(self) -> int:
-        """Entries kept before a snapshot, so that a replica that lags a little does not need the snapshot."""
+        """Number of entries kept before a snapshot, so that a slightly lagging replica can catch up from the log."""
         return min(256, self.entries // 4)
 
 
 class StateMachine(Protocol):
-    """Executes the entries of the log. All methods are synchronous: nothing else runs meanwhile."""
+    """The replicated state machine that executes committed log entries.
+
+    All methods are synchronous, so nothing else runs during a call.
+    """
 
     @property
     def size_bytes(self) -> int:
@@ -84,24 +91,29 @@ class StateMachine(Protocol):
         ...
 
     def apply(self, index: int, payload: bytes) -> Any:
-        """Execute a committed entry; returns the outcome for the proposer. An exception stops the node."""
+        """Execute a committed command and return the outcome for its proposer. An exception stops the node."""
         ...
 
     def skip(self, index: int) -> None:
-        """A committed entry that is no command, such as a new configuration."""
+        """Advance past a committed entry that is not a command, such as a new configuration."""
         ...
 
     def snapshot(self) -> Iterator[bytes]:
-        """The state of this moment, in pieces of any size, whatever is applied meanwhile."""
+        """Serialize the current state as byte strings of any size. Entries applied later must not affect the result."""
         ...
 
     def restore(self, pieces: list[bytes]) -> None:
-        """Become the state of a snapshot; an empty list means the initial state."""
+        """Replace the state with a snapshot's contents. An empty list means the initial state."""
         ...
 
 
 class Group:
-    """Made by :meth:`Groups.open`. ``applied``: the last entry that the machine executed. ``on_change``: see above."""
+    """One node's replica of a Raft group: connects the Raft core with its on-disk log and its state machine.
+
+    Create it with :meth:`Groups.open`. ``applied`` is the index of the last entry that the state machine executed.
+    ``on_change`` is called when the role, term, leader or configuration changes, when this node starts serving as
+    leader, and when it receives its first entry or a snapshot.
+    """
 
     def __init__(self, groups: Groups, number: int, name: str, machine: StateMachine, compaction: Compaction) -> None:
         self.number = number
@@ -111,16 +123,17 @@ class Group:
         self.journal = ReplicaJournal(groups.wal, number)
         self.applied = self.journal.start.index
         self.armed_s = float("inf")
-        """When the timer of the driver is set for this group."""
+        """The loop time for which the driver has scheduled this group's next timeout; infinity if there is none."""
         self.raft: Raft | None = None
         self._groups = groups
         self._replicas = groups.replicas
-        self._shown = (NOBODY, 0, NOBODY)  # (configuration of the core, version of the replicas, the same with names)
+        # Cache: (the core's configuration, version of the replica map, that configuration with node names).
+        self._shown = (NOBODY, 0, NOBODY)
         self._env = groups.env
         self._loop = asyncio.get_running_loop()
         self._now_s = groups.time_s
         self._compaction = compaction
-        self._served = 0  # the latest term in which this node began to serve
+        self._served = 0  # the term of the latest no-op applied; a leader serves once this is its own term
         self._waiters: dict[int, tuple[int, asyncio.Future[Any]]] = {}
         self._reads: dict[int, list[asyncio.Future[None]]] = {}
         self._read_number = 0
@@ -144,15 +157,15 @@ class Group:
         )
 
     def ready(self, now_s: float) -> Ready | None:
-        """The pending work of the core; see :meth:`Raft.ready`."""
-        self._gathering = None  # later reads may miss the round of heartbeats that is sent now
+        """Return the core's pending work, or None; see :meth:`Raft.ready`."""
+        self._gathering = None  # later reads cannot rely on the heartbeat round that is sent now
         return None if self.raft is None else self.raft.ready(now_s)
 
     # state
 
     @property
     def begun(self) -> bool:
-        """Whether this node takes part. In a new group it does so after :meth:`begin`."""
+        """Whether this node has joined the group. It joins a new group through :meth:`begin`."""
         return self.raft is not None
 
     @property
@@ -173,7 +186,7 @@ class Group:
 
     @property
     def serves(self) -> bool:
-        """Whether this node leads and has applied everything that earlier leaders may have acknowledged."""
+        """Whether this node is the leader and has applied everything that earlier leaders may have acknowledged."""
         return self.raft is not None and self.raft.role == LEADER and self._served == self.raft.term
 
     @property
@@ -193,15 +206,15 @@ class Group:
 
     @property
     def settled(self) -> bool:
-        """Whether the configuration is committed, and no change of it is under way."""
+        """Whether the latest configuration is committed and applied, and no membership change is in progress."""
         raft = self.raft
         return raft is not None and raft.log.configuration_index <= self.applied and not raft.log.configuration.joint
 
     @property
     def dismissed(self) -> bool:
-        """Whether this node was removed from the group, as far as it can know.
+        """Whether this node has been removed from the group, as far as it knows.
 
-        A replica that is catching up reads old configurations, from before it was added. They do not count.
+        A replica that is catching up sees old configurations from before it was added. These do not count as a removal.
         """
         raft = self.raft
         if raft is None or raft.lags or not self.settled:
@@ -217,65 +230,66 @@ class Group:
         return self.journal.start if self.raft is None else self.raft.log.last
 
     def caught_up(self, name: str) -> bool:
-        """Whether a learner may become a voter; false when this node does not lead."""
+        """Return whether the learner ``name`` is close enough to become a voter. False unless this is the leader."""
         return self.raft is not None and self.raft.caught_up(self._replicas.at(name))
 
     def up_to_date(self, name: str) -> bool:
-        """Whether another replica has all that was written while it was away; false when this node does not lead."""
+        """Return whether ``name`` has all entries written while it was down. False if this node is not the leader."""
         return self.raft is not None and self.raft.up_to_date(self._replicas.at(name))
 
     def returned(self, name: str) -> None:
-        """A member has started again. If this node leads, it sends it at once what it lacks."""
+        """Handle the restart of the member ``name``: if this node is the leader, resend its missing entries at once."""
         if self.raft is not None and self.raft.role == LEADER:
             self.raft.returned(self._replicas.at(name))
             self._groups.mark(self)
 
     @property
     def quiet(self) -> bool:
-        """Whether all replicas are up to date and no timer runs."""
+        """Whether the group is quiescent: all replicas are up to date and no timer is running."""
         return self.raft is not None and self.raft.asleep
 
     @property
     def snapshot_index(self) -> int:
-        """The last entry that the latest snapshot contains."""
+        """The index of the last entry that the latest snapshot covers."""
         return self.journal.start.index
 
     def statistics(self) -> dict[str, Any]:
-        """Figures for views: those of :meth:`Raft.statistics`, and some about snapshots.
+        """Return :meth:`Raft.statistics` with node names, plus snapshot statistics, for display.
 
-        ``snapshot``: index of the latest one. ``installed``: received from a leader since the start. ``size_bytes``:
-        approximate size. ``sent_bytes``: what a follower has acknowledged of the one that it is being sent.
+        ``snapshot`` is the index of the latest snapshot, ``installed`` the number of snapshots received from a leader
+        since startup, and ``size_bytes`` the approximate size of the state. A follower's ``sent_bytes`` is how much it
+        has acknowledged of the snapshot that it is receiving.
         """
-        found = {} if self.raft is None else self._named(self.raft.statistics())
-        for follower in found.get("followers", {}).values():
+        core = {} if self.raft is None else self._with_node_names(self.raft.statistics())
+        for follower in core.get("followers", {}).values():
             if "chunk" in follower:
                 follower["sent_bytes"] = follower["chunk"] * self._groups.tunables.fragment_size_bytes_max
         return {
-            **found, "applied": self.applied, "snapshot": self.snapshot_index,
+            **core, "applied": self.applied, "snapshot": self.snapshot_index,
             "installed": self.snapshots_installed, "size_bytes": self.machine.size_bytes,
         }  # fmt: skip
 
     def timer(self, now_s: float) -> list[float] | None:
-        """Seconds until this replica starts an election, and the election time-out; None while no timer runs."""
+        """Return ``[seconds until this replica starts an election, election timeout]``, or None if no timer runs."""
         election_s = math.inf if self.raft is None else self.raft.election_s
         if election_s == math.inf:
             return None
         return [round(max(election_s - now_s, 0.0), 3), self._groups.tunables.election_timeout_s]
 
-    def _named(self, found: dict[str, Any]) -> dict[str, Any]:
-        """The figures of the core with names of nodes instead of replicas, as views need them."""
-        nodes = {what: list(dict.fromkeys(map(node_of, found[what]))) for what in ("voters", "learners", "outgoing")}
-        # If a node has two replicas, the present one counts. It comes later in the list, as a learner.
-        followers = {node_of(name): follower for name, follower in found["followers"].items()}
-        vote = None if found["vote"] is None else node_of(found["vote"])
-        return {**found, **nodes, "leader": self.leader, "vote": vote, "followers": followers}
+    def _with_node_names(self, core: dict[str, Any]) -> dict[str, Any]:
+        """Return the core's statistics with replica names replaced by node names."""
+        nodes = {key: list(dict.fromkeys(map(node_of, core[key]))) for key in ("voters", "learners", "outgoing")}
+        # If a node has two replicas, the current one wins: as a learner, it comes later in the list.
+        followers = {node_of(name): follower for name, follower in core["followers"].items()}
+        vote = None if core["vote"] is None else node_of(core["vote"])
+        return {**core, **nodes, "leader": self.leader, "vote": vote, "followers": followers}
 
     # requests
 
     def begin(self, founders: Sequence[str]) -> None:
-        """Take part. ``founders``: the first replicas of the group. Other nodes learn the members from a leader.
+        """Join a new group whose initial replicas are ``founders``. Other nodes learn the members from a leader.
 
-        All founders must be given the same list. The call has no effect if the group has begun or has a log.
+        All initial replicas must be given the same list. Does nothing if this node has already joined or has a log.
         """
         if self.raft is None and self.journal.empty:
             self.journal.found(Configuration(tuple(founders)) if self._replicas.me in founders else NOBODY)
@@ -287,11 +301,17 @@ class Group:
 
     def _core(self) -> Raft:
         if self.raft is None:
-            raise NotOwner(f"{self.name}: {self._env.name} does not take part yet", owner=None)
+            raise NotOwner(
+                f"{self.name}: {self._env.name} has not joined this Raft group yet; retry, or ask another replica",
+                owner=None,
+            )
         return self.raft
 
     async def propose(self, payload: bytes, deadline_s: float) -> Any:
-        """Commit and apply one command; returns its outcome. Raises the errors of the module, and ``TooLarge``."""
+        """Replicate, commit and apply one command, and return its outcome.
+
+        Raises ``NotOwner``, ``Unavailable`` or ``Timeout`` (see the module docstring), or ``TooLarge``.
+        """
         raft = self._core()
         if len(self._waiters) >= PROPOSALS_MAX:
             raise Unavailable(f"{self.name}: {PROPOSALS_MAX} commands wait for their commit: try again later")
@@ -307,7 +327,7 @@ class Group:
                 del self._waiters[point.index]
 
     async def propose_all(self, payloads: Sequence[bytes], deadline_s: float) -> list[Any]:
-        """Propose several commands in this order, with nothing in between. Returns the outcome or the error of each.
+        """Propose several commands as consecutive log entries, and return the outcome or the error of each.
 
         Raises only if none of them was proposed.
         """
@@ -321,7 +341,7 @@ class Group:
             futures.append(future)
             self._waiters[index] = (point.term, future)
         self._groups.mark(self)
-        # Entries are applied in order: a call without an outcome when the last one has its own will never get one.
+        # Entries are applied in order, so a command that has no outcome when the last one has will never get one.
         self._groups.deadlines.add(futures[-1], deadline_s, self._not_committed, point.index + len(futures) - 1)
         try:
             await asyncio.wait((futures[-1],))
@@ -341,9 +361,10 @@ class Group:
         )
 
     async def read_barrier(self, deadline_s: float) -> None:
-        """Wait until a read of this node's machine is linearizable, also at a follower. All errors are definite.
+        """Wait until a read of this node's state machine is linearizable. This also works on a follower.
 
-        Calls that arrive before the core hands out its work again share one request.
+        Calls made before the driver next collects the core's work share one read-index request. All errors are
+        definite.
         """
         gathering = self._gathering
         if gathering is None:
@@ -360,16 +381,20 @@ class Group:
         await future
 
     def testimony(self) -> bytes:
-        """What a follower sends along with a read that it passes on to its leader; see :meth:`is_confirmed_by`."""
+        """Return the read confirmation that a follower attaches to a read that it forwards to the leader.
+
+        It encodes the group, this replica and its current term; see :meth:`is_confirmed_by`.
+        """
         return b"" if self.raft is None else self._testimony(self._replicas.me, self.raft.term)
 
     def _testimony(self, replica: str, term: int) -> bytes:
         return f"{self.number} {replica} {term}".encode()
 
     def is_confirmed_by(self, node: str, testimony: bytes) -> bool:
-        """Whether a read that came with this :meth:`testimony` of a node needs no :meth:`read_barrier`.
+        """Return whether the leader may serve a read forwarded by ``node`` without a :meth:`read_barrier`.
 
-        It shows what the answer to a heartbeat would: after the read had begun, that replica knew of no newer term.
+        The attached read confirmation proves the same as a heartbeat reply: after the read began, that replica knew of
+        no newer term. This is enough if the replica and the leader together form a quorum.
         """
         raft, replica = self.raft, self._replicas.at(node)
         return (
@@ -387,9 +412,10 @@ class Group:
         )
 
     async def change(self, voters: Sequence[str], learners: Sequence[str], deadline_s: float) -> None:
-        """Change the members; returns when the change is committed. Raises the errors of :meth:`Raft.change`.
+        """Change the group's members and wait until the change is committed.
 
-        Also raises ``Timeout`` (indefinite) if it is not committed in time, or this node stops leading.
+        Raises the errors of :meth:`Raft.change`, and ``Timeout`` (indefinite) if the change is not committed in time or
+        this node loses its leadership.
         """
         raft, replicas = self._core(), self._replicas
         point = raft.change(replicas.all_at(voters), replicas.all_at(learners), self._now_s())
@@ -402,7 +428,7 @@ class Group:
             await self.wait_changed(deadline_s)
 
     async def wait_changed(self, deadline_s: float) -> None:
-        """Wait until ``on_change`` is called next. Raises ``Timeout``."""
+        """Wait for the next call of ``on_change``. Raises ``Timeout`` at ``deadline_s``."""
         try:
             async with asyncio.timeout_at(deadline_s):
                 await self._changed.wait()
@@ -410,40 +436,40 @@ class Group:
             raise Timeout(f"{self.name}: nothing has changed in time; it is {self.status}") from None
 
     def transfer(self, to: str | None = None) -> str:
-        """Begin to transfer leadership; returns the successor. Raises the errors of :meth:`Raft.transfer`."""
+        """Start a leadership transfer and return the successor's node name. Raises as :meth:`Raft.transfer` does."""
         successor = self._core().transfer(None if to is None else self._replicas.at(to), self._now_s())
         self._groups.mark(self)
         return node_of(successor)
 
     def campaign(self) -> bool:
-        """Start an election now. Returns False if this node leads already, or has no vote."""
+        """Start an election now. Return False if this node is already the leader or is not a voter."""
         if self.raft is None or not self.raft.campaign(self._now_s()):
             return False
         self._groups.mark(self)
         return True
 
     def wake(self, suspected: str) -> None:
-        """A member is suspected to have failed. If it is the leader, prepare an election."""
+        """Prepare for an election if ``suspected``, a member that may have failed, is this group's leader."""
         if self.raft is not None and self.leader == suspected and self.raft.role == FOLLOWER:
             self.raft.wake(self._now_s(), leader_suspected=True)
             self._groups.mark(self)
 
     def leave_quiet(self) -> None:
-        """End a quiet phase, to check that the leader is alive or, at the leader, that it has a quorum."""
+        """Leave the quiescent state, so that a follower checks its leader and a leader checks its quorum."""
         if self.raft is not None and (self.raft.quiet or self.raft.role == LEADER):
             self.raft.wake(self._now_s())
             self._groups.mark(self)
 
     async def clear(self) -> None:
-        """Forget the log and the state, because this node is no longer a member. Durable at return.
+        """Erase the log and the state after this node was removed from the group. The change is durable on return.
 
-        The term is kept and raised by one, so that an earlier answer cannot be taken for a later one. The last point of
-        the log is kept as the *tomb*: until this node holds as much again, it grants no votes, because replicas that do
-        not know of its removal would still count them.
+        The term is kept and incremented, so that an old reply cannot be mistaken for a new one. The last point of the
+        log is kept as a tombstone (``tomb``). This node grants no votes until its log has reached that point again,
+        because replicas that do not know of its removal would still count them.
         """
         raft = self._core()
         tomb = max(raft.log.last, self.journal.tomb, key=lambda point: (point.term, point.index))
-        self.raft = None  # meanwhile, messages are dropped and syncs are not reported
+        self.raft = None  # until the restart below, messages are dropped and syncs are not reported
         self.journal.clear(HardState(raft.term + 1, None, 0), tomb)
         position = self.journal.take_drop()
         self.machine.restore([])
@@ -455,7 +481,7 @@ class Group:
         self._groups.mark(self)
         self._notify()
 
-    # the storage of the core
+    # the Storage interface, for the core
 
     def entries(self, first: int, last: int) -> Iterator[LogEntry]:
         return self.journal.entries(first, last)
@@ -465,11 +491,11 @@ class Group:
         return Snapshot(point, configuration, self._fragments())
 
     def _fragments(self) -> Iterator[bytes]:
-        """The present state of the machine."""
+        """Return the current state of the state machine as size-bounded snapshot fragments."""
         return fragments(self.machine.snapshot(), self._groups.tunables.fragment_size_bytes_max)
 
     def _here(self) -> tuple[Point, Configuration]:
-        """The last applied entry, and the configuration at that point."""
+        """Return the point of the last applied entry and the configuration in effect there."""
         assert self.raft is not None
         term = self.raft.log.term(self.applied)
         assert term is not None, f"entry {self.applied} is not in the log"
@@ -478,10 +504,11 @@ class Group:
     # called by the driver
 
     def receive(self, source: str, message: Message) -> None:
-        """Raises ``Corrupt`` as :meth:`Raft.receive`.
+        """Pass a message from the replica ``source`` to the core. Raises ``Corrupt`` as :meth:`Raft.receive` does.
 
-        The first founder starts an election as soon as it knows the group, possibly before the others do. They keep its
-        request: if it were lost, the new group would have no leader for an election time-out.
+        The first initial replica starts an election as soon as it knows of the group, possibly before the others do.
+        They buffer its vote request, because losing it would leave the new group without a leader for an election
+        timeout.
         """
         raft = self.raft
         if raft is None:
@@ -501,7 +528,7 @@ class Group:
         return (last.term, last.index) < (tomb.term, tomb.index)
 
     def write(self, ready: Ready) -> None:
-        """Write what must be durable, in the right order."""
+        """Write the hard state, snapshot chunks, truncation and entries of ``ready`` to the journal, in this order."""
         journal = self.journal
         if ready.hard_state is not None:
             journal.write_hard(ready.hard_state)
@@ -529,7 +556,7 @@ class Group:
         )
 
     def apply(self, ready: Ready) -> None:
-        """Apply committed entries, answer the reads that are ready, and then report a change of status."""
+        """Apply the committed entries of ``ready``, complete its reads, and then report any change of status."""
         changed = (
             ready.status is not None
             or (ready.chunks and ready.chunks[-1].done)
@@ -554,14 +581,14 @@ class Group:
             else:
                 self._hasten()
             if ready.status.term > self._installing_term:
-                self.journal.give_up_installation()  # the core starts a new one
+                self.journal.give_up_installation()  # in a new term, the core restarts the snapshot transfer
         if changed:
             self._notify()
         if ready.committed:
             self._consider_compaction()
 
     def _applied_own(self, entry: LogEntry) -> bool:
-        """An entry that is no command was applied. Returns whether ``on_change`` should be called."""
+        """Handle an applied no-op or configuration entry. Return whether ``on_change`` should be called."""
         raft = self.raft
         assert raft is not None
         leads = raft.role == LEADER
@@ -569,15 +596,15 @@ class Group:
             self._served = entry.term
             return leads and entry.term == raft.term
         if entry.kind == CONFIGURATION and leads:
-            made = Configuration.unpack(entry.payload)
+            members = Configuration.unpack(entry.payload)
             self._env.events.publish(
-                "raft_configuration", group=self.name, index=entry.index, voters=list(map(node_of, made.voters)),
-                learners=list(map(node_of, made.learners)), outgoing=list(map(node_of, made.outgoing)),
+                "raft_configuration", group=self.name, index=entry.index, voters=list(map(node_of, members.voters)),
+                learners=list(map(node_of, members.learners)), outgoing=list(map(node_of, members.outgoing)),
             )  # fmt: skip
         return True
 
     def _hasten(self) -> None:
-        """This node stopped leading: its successor commits the waiting commands soon, or never."""
+        """Shorten the deadlines of pending commands at a deposed leader: the successor commits them soon or never."""
         until_s = self._now_s() + SUCCESSOR_TIMEOUTS * self._groups.tunables.election_timeout_s
         for index, (_, future) in self._waiters.items():
             self._groups.deadlines.add(future, until_s, self._not_committed, index)
@@ -607,7 +634,7 @@ class Group:
         self.on_change()
 
     def fail(self, why: str) -> None:
-        """Fail all waiting calls."""
+        """Fail all pending proposals and reads with ``Unavailable``, giving ``why`` as the reason."""
         self._fail_waiters(why)
         reads, self._reads, self._gathering = self._reads, {}, None
         for future in (future for futures in reads.values() for future in futures):
@@ -632,7 +659,7 @@ class Group:
             self._env.tasks.start(self._compact(), name=f"raft-compact-{self.number}")
 
     def _is_due(self, times: int) -> bool:
-        """Whether the log has grown by ``times`` the limits of :class:`Compaction`."""
+        """Return whether the log has outgrown the limits of :class:`Compaction` multiplied by ``times``."""
         journal, compaction = self.journal, self._compaction
         size, entries = journal.size_since_snapshot, journal.entries_since_snapshot
         if size <= times * compaction.size_bytes and entries <= times * compaction.entries:
@@ -643,7 +670,7 @@ class Group:
         )
 
     def _has_readers(self) -> bool:
-        """Whether a live follower still needs entries that a compaction would drop."""
+        """Return whether a live follower still needs entries that a compaction would drop."""
         if self.raft is None:
             return False
         held = self.raft.held_by_all(self._now_s())
@@ -666,12 +693,12 @@ class Group:
                 if not journal.is_open(compaction):
                     return
             position = journal.end_compaction()
-            # Together with the journal: otherwise the core would ask it for entries that were dropped.
+            # Compact the core in the same step as the journal, or it would ask for entries that were dropped.
             if self.raft is raft and raft.log.start.index < compaction.tail:
                 raft.compact(max(compaction.tail - 1, raft.log.start.index))
             await wal.sync()
             journal.drop(position)
         except GoStoreError as error:
-            self._env.log.warning("%s: its snapshot was given up: %s", self.name, error)
+            self._env.log.warning("%s: writing a snapshot was abandoned: %s", self.name, error)
         finally:
             self._compacting = False

@@ -1,31 +1,31 @@
-"""The driver of all consensus groups of a node.
+"""The asyncio driver for all Raft groups of a node (multi-Raft): it batches their messages, disk writes and timers.
 
 Theory of operation
 ===================
 
-Messages, proposals and timers change cores and mark their groups. Once per turn of the event loop, the driver works on
-the marked groups. First it sends the messages that may be sent at once, *one packet per peer* for all groups. Then it
-writes the entries into the node's log, and applies what is committed. Messages that promise something durable are sent
-in the same way after the sync.
+Messages, proposals and timers change a Raft core and mark its group as having work. Once per event loop iteration (a
+*turn*), the driver processes the marked groups. First it sends the messages that need no sync, in *one packet per peer*
+for all groups. Then it writes new entries to the node's write-ahead log and applies the committed ones. Messages that
+acknowledge durable state are batched in the same way, after the sync.
 
-*One sync for all.* While a sync is under way, the records of all groups gather for the next one, together with the
-messages that must follow it (see :class:`.ready.Ready`). The number of syncs therefore depends on the speed of the
-disk, not on the number of groups.
+*Group commit.* While a sync is in progress, the records of all groups accumulate for the next one, together with the
+messages that must wait for it (see :class:`gostore.consensus.ready.Ready`). The number of syncs therefore depends on
+the speed of the disk, not on the number of groups.
 
-*One timer.* All deadlines are in one heap. If a deadline was postponed, the driver notices it when the old one expires,
-which is much cheaper than moving it with every message. Quiet groups have no deadline.
+*One timer.* All deadlines are in one heap. The driver notices that a deadline was postponed only when the old one
+expires, which is much cheaper than rescheduling on every message. Quiescent groups have no deadline.
 
-*Addresses.* A message names the replicas between which it is sent (:mod:`.replicas`). A node that lost its data
-directory has a new replica, which ignores messages to the old one.
+*Addresses.* A message names its source and target replicas (:mod:`gostore.consensus.replicas`). A node that lost its
+data directory has a new replica, which ignores messages addressed to the old one.
 
-*Long logs.* After a start, all groups may have many entries to apply. A turn therefore takes a bounded number of them;
-the next turn follows after the other callbacks of the loop.
+*Long logs.* After a restart, every group may have many entries to apply. A turn therefore applies a bounded number of
+them, and the loop's other callbacks run before the next turn.
 
-*Back-pressure.* When too many bytes wait for a sync, the driver takes no more work from the cores. They bound what they
-accept.
+*Backpressure.* When too many bytes await a sync, the driver takes no more work from the cores. The cores in turn limit
+what they accept.
 
-The node stops (``env.fatal``) when a write or sync fails, when a machine cannot apply a committed entry, and when a
-core receives what no correct group can produce, because a log was lost.
+The node stops (``env.fatal``) if a write or sync fails, if a state machine cannot apply a committed entry, or if a core
+receives a message that no correct group can produce, which means that a log was lost.
 """
 
 from __future__ import annotations
@@ -58,13 +58,19 @@ from gostore.storage.advice import START_EMPTY
 from gostore.storage.wal import Wal
 
 UNSYNCED_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Bytes that may wait for a sync before the cores have to wait. Well below the buffer of the node's log."""
+"""Backpressure limit: above this many unsynced bytes, the driver takes no more work from the Raft cores.
+
+It is well below the buffer size of the write-ahead log.
+"""
 
 TURN_ENTRIES_MAX: Final = 512
-"""Committed entries that one turn applies. Larger: slightly less overhead; smaller: other callbacks wait less."""
+"""Limit on the committed entries applied in one event loop turn.
+
+A larger value has slightly less overhead; a smaller one delays other callbacks less.
+"""
 
 DESCRIBED_MAX: Final = 256
-"""Groups that :meth:`Groups.described` returns; a view shows no more."""
+"""Maximum number of groups that :meth:`Groups.described` returns. The live view shows no more than this."""
 
 MESSAGE_OVERHEAD_BYTES: Final = 64
 ENTRY_OVERHEAD_BYTES: Final = 16
@@ -73,17 +79,20 @@ _LARGE: Final = (Append, Chunk)
 __all__ = ["Compaction", "Groups"]
 
 
-# Plain tuples: those with names take several times as long to make, and each heartbeat needs one.
+# These are plain tuples because named tuples take several times as long to create, and each heartbeat needs one.
 
 _Work = tuple[Group, Raft, Ready, int]
-"""Work that a core has handed out, and its size in the log."""
+"""A Ready taken from a core: (group, core, the Ready, its approximate size in the log in bytes)."""
 
 _Unsynced = tuple[int, _Work, int, EventId | None]
-"""What to do as soon as a number of records of the node's log is synced: the work, where to drop the log, the cause."""
+"""Work that awaits a sync: (number of log records that must be synced, the work, position to drop to, causing event).
+"""
 
 
 @dataclass(slots=True)
 class _Batch:
+    """The messages collected for one peer replica, with their estimated size and the event that caused the first."""
+
     cause: EventId | None
     items: list[Any]
     size: int
@@ -91,9 +100,9 @@ class _Batch:
 
 @service("raft")
 class Groups:
-    """All consensus groups of a node.
+    """The driver and RPC service for all Raft groups of a node.
 
-    Register it at the endpoint, :meth:`open` the groups, and :meth:`start` it when the endpoint runs.
+    Register it with the endpoint, :meth:`open` the groups, and call :meth:`start` once the endpoint is running.
     """
 
     def __init__(self, env: Env, endpoint: Endpoint, wal: Wal, tunables: RaftTunables) -> None:
@@ -106,26 +115,26 @@ class Groups:
         self._running = False
         self._leaving = False
         self._marked: dict[Group, None] = {}
-        self._busy = ""  # the group at work, for an error
+        self._busy = ""  # name of the group being processed, for error messages
         self._scheduled = False
         self._taken = 0  # committed entries taken in this turn
         self._batches: dict[str, _Batch] = {}
         self._deadlines: list[tuple[float, int]] = []
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_s = math.inf  # when it expires
+        self._timer_s = math.inf  # when the timer fires
         self._unsynced: deque[_Unsynced] = deque()
         self._unsynced_size = 0
-        self._syncing_s: float | None = None  # when the present sync began
+        self._syncing_s: float | None = None  # when the sync in progress began
         self._loop = asyncio.get_running_loop()
         self.time_s = self._loop.time
         self.deadlines = Deadlines()
         self._turns = self._casts = self._messages = self._syncs = 0
 
     def open(self, number: int, name: str, machine: StateMachine, compaction: Compaction | None = None) -> Group:
-        """Open the group ``number`` and replay its records in the node's log.
+        """Open the group ``number`` and replay its records from the node's write-ahead log.
 
-        ``number`` is the same on all nodes. ``machine`` must be in its initial state. Raises ``Corrupt`` and
-        ``NotSupported``.
+        ``number`` is the same on all nodes. ``machine`` must be in its initial state. Raises ``Corrupt`` if the log is
+        damaged and ``NotSupported`` if it has another format version.
         """
         assert number not in self._groups, f"group {number} is open"
         group = self._groups[number] = Group(self, number, name, machine, compaction or Compaction())
@@ -138,14 +147,15 @@ class Groups:
         return self._groups
 
     async def start(self) -> None:
-        """Take part. Until then, messages are dropped."""
+        """Start driving the groups. Messages that arrive earlier are dropped."""
         self._running = True
         self._schedule()
 
     async def hand_over(self, timeout_s: float) -> None:
-        """Transfer all leaderships before a stop, so that the groups need not detect that this node is gone.
+        """Transfer all of this node's leaderships before a shutdown, so that the groups need not wait for a timeout.
 
-        From now on this node ignores leaders. Otherwise a new leader could transfer the leadership back to it.
+        From now on this node ignores messages from leaders. Otherwise a new leader could transfer the leadership back
+        to it.
         """
         self._leaving = True
         deadline_s = self._loop.time() + timeout_s
@@ -154,16 +164,18 @@ class Groups:
             try:
                 group.transfer()
             except GoStoreError as error:
-                self.env.log.info("%s is not handed over: %s", group.name, error.message)
+                self.env.log.info("the leadership of %s could not be transferred: %s", group.name, error.message)
         try:
             for group in led:
                 while group.role == LEADER:
                     await group.wait_changed(deadline_s)
         except Timeout as error:
-            self.env.log.info("the others have to find a leader by themselves: %s", error.message)
+            self.env.log.info(
+                "a leadership transfer timed out, so the other replicas must elect a leader: %s", error.message
+            )
 
     async def stop(self) -> None:
-        """Stop taking part; all waiting calls fail. Calling it again has no effect."""
+        """Stop driving the groups and fail all pending calls. Calling it again has no effect."""
         self._end("this node is stopping")
 
     def _end(self, why: str) -> None:
@@ -176,21 +188,25 @@ class Groups:
             group.fail(why)
 
     def wake(self, suspected: str) -> None:
-        """A member is suspected to have failed: the groups that it leads prepare an election."""
+        """Prepare for an election in every group led by ``suspected``, a member that may have failed."""
         for group in self._groups.values():
             group.wake(suspected)
 
     def statistics(self) -> dict[str, int]:
-        """Since the start: ``turns``, ``casts`` (one per peer and turn), their ``messages``, ``syncs``. Now: groups."""
+        """Return the driver's counters.
+
+        ``turns``, ``casts`` (one per peer and turn), ``messages`` and ``syncs`` count since startup. ``groups`` and
+        ``quiet`` are the current numbers of open and of quiescent groups.
+        """
         quiet = sum(group.raft is not None and group.raft.deadline_s == math.inf for group in self._groups.values())
         counted = {"turns": self._turns, "casts": self._casts, "messages": self._messages, "syncs": self._syncs}
         return {**counted, "groups": len(self._groups), "quiet": quiet}
 
     def described(self) -> list[dict[str, Any]]:
-        """For views: the groups of which this node has a log or is a member, in the order of their numbers.
+        """Return the status of each group for which this node has log entries or is a member, for display.
 
-        Each has its ``name`` and the figures of :meth:`Group.statistics` and :meth:`Group.timer`. There are at most
-        ``DESCRIBED_MAX``.
+        Each item has the group's ``name`` and the values of :meth:`Group.statistics` and :meth:`Group.timer`. Items are
+        ordered by group number, and there are at most ``DESCRIBED_MAX``.
         """
         ordered = (group for _, group in sorted(self._groups.items()))
         held = (group for group in ordered if group.begun and (group.last.index or group.is_member))
@@ -202,11 +218,11 @@ class Groups:
 
     @remote
     def messages(self, call: Call, items: list[Any], source: str, target: str) -> None:
-        """Messages of one node's replicas to those of another node: [[number of the group, message], ...]."""
+        """Receive a batch of Raft messages from another node. ``items`` is ``[[group number, message], ...]``."""
         if not self._running or target != self.replicas.me or node_of(source) != call.source:
             return
-        # Process them now instead of in the next turn: answers leave sooner, and share packets all the same.
-        current_call.set(None)  # work for all groups has no deadline of one call
+        # Process them now instead of in the next turn: replies leave sooner and still share packets.
+        current_call.set(None)  # work for all groups must not inherit this call's deadline
         scheduled, self._scheduled = self._scheduled, True
         try:
             self._receive(source, items)
@@ -222,16 +238,16 @@ class Groups:
                 number, wire = item
                 group, message = self._groups.get(number), message_from_wire(wire)
             except (ValueError, TypeError) as error:
-                self.env.log.warning("%s sends what is no message of a group: %s", source, error)
+                self.env.log.warning("%s sent a malformed Raft message: %s", source, error)
                 continue
             if group is not None and not (self._leaving and isinstance(message, OF_LEADERS)):
                 self._busy = group.name
                 group.receive(source, message)
 
-    # a turn
+    # one turn of the event loop
 
     def mark(self, group: Group) -> None:
-        """Let the next turn look for work in this group."""
+        """Mark ``group`` as having work, and schedule a turn to process it."""
         self._marked[group] = None
         if not self._scheduled:
             self._schedule()
@@ -249,7 +265,7 @@ class Groups:
         self._turn()
 
     def _turn(self) -> None:
-        """Work on all marked groups, and send their messages."""
+        """Process all marked groups and send their messages."""
         if not (self._marked or self._batches) or not self._running:
             return
         try:
@@ -260,18 +276,19 @@ class Groups:
             self._schedule()
 
     def _broken(self, error: Exception) -> None:
-        """Stop the node and log the error. An unexpected error is also raised again, with its traceback.
+        """Log the error and stop the node. An unexpected error is also re-raised, with its traceback.
 
-        A core may be half changed, or regard work as done that was not. This node must send nothing more.
+        A core may be half updated, or may assume that work was done that was not, so this node must send nothing more.
         """
         self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_what_helps(error)}")
         if not isinstance(error, GoStoreError):
             raise error
 
     def _work(self) -> None:
-        """Messages that need no sync are sent before anything is written, so that other nodes can begin.
+        """Take the work of the marked groups, send their messages, write their entries and apply the committed ones.
 
-        Between a core's :meth:`Raft.ready` and the write nothing else may run, because the core regards the entries as
+        Messages that need no sync are sent before anything is written, so that other nodes can work in parallel.
+        Nothing else may run between :meth:`Raft.ready` and the write, because the core already regards the entries as
         written.
         """
         self._turns += 1
@@ -279,17 +296,17 @@ class Groups:
         while self._marked and (work := self._take()):
             if self._batches:
                 self._send()
-            for one in work:
-                self._write(one)
-            for one in work:
-                self._apply(one)
+            for item in work:
+                self._write(item)
+            for item in work:
+                self._apply(item)
         if self._batches:
             self._send()
 
     def _take(self) -> list[_Work]:
-        """Take the work of the marked groups from their cores, as much as a turn and the disk allow.
+        """Take pending work from the cores of the marked groups, up to the limits for one turn and for unsynced bytes.
 
-        Returns what is to be written or applied. Most work consists of messages only, and is done here.
+        Return the work that must be written or applied. Most work consists only of messages and is handled here.
         """
         marked, work, now_s = self._marked, [], self._loop.time()
         while marked and self._taken < TURN_ENTRIES_MAX and self._unsynced_size <= UNSYNCED_SIZE_BYTES_MAX:
@@ -338,7 +355,7 @@ class Groups:
     # syncs
 
     def _await_sync(self, work: _Work) -> None:
-        """Have it reported when all that is written so far is synced."""
+        """Queue ``work`` to be reported to its core once everything written so far is synced."""
         self._unsynced.append((self.wal.appended, work, work[0].journal.take_drop(), current_cause.get()))
         if self._syncing_s is None:
             self._sync()
@@ -348,7 +365,7 @@ class Groups:
         self.wal.when_synced(self._on_synced)
 
     def _on_synced(self, error: Unavailable | None) -> None:
-        now_s, begun_s, self._syncing_s = self._loop.time(), self._syncing_s, None
+        now_s, started_s, self._syncing_s = self._loop.time(), self._syncing_s, None
         if not self._running:
             return
         if error is not None:
@@ -360,17 +377,18 @@ class Groups:
             self._turn()
             if self._unsynced and self._syncing_s is None:
                 self._sync()
-            assert begun_s is not None
-            self._endpoint.pace.answered(now_s - begun_s, now_s, DISK)  # after the answers that waited for the sync
+            assert started_s is not None
+            # record the disk latency only after sending the replies that waited for the sync
+            self._endpoint.pace.answered(now_s - started_s, now_s, DISK)
             self._syncs += 1
-        except Exception as caught:  # not raised: the log would take it for an error of the disk
+        except Exception as caught:  # not re-raised: the write-ahead log would treat it as a disk error
             # A core may not know of this sync, and would never acknowledge its entries. The node stops.
             self._fatal(f"the groups cannot go on: {type(caught).__name__}: {caught}{_what_helps(caught)}")
             if not isinstance(caught, GoStoreError):
                 self._loop.call_exception_handler({"message": "the groups cannot go on", "exception": caught})
 
     def _report(self, synced: _Unsynced, now_s: float) -> None:
-        """Tell a core that its work is synced, and send the messages that waited for the sync."""
+        """Report to a core that its work is synced, and send the messages that waited for the sync."""
         _, (group, raft, ready, size), drop_to, cause = synced
         self._unsynced_size -= size
         if drop_to:
@@ -425,7 +443,7 @@ class Groups:
     # time
 
     def _arm(self, group: Group) -> None:
-        """Set the timer for this group. If its deadline was postponed, the earlier timer remains."""
+        """Schedule this group's next timeout. If its deadline was postponed, the earlier one stays scheduled."""
         if group.raft is not None and (due_s := group.raft.deadline_s) < group.armed_s:
             group.armed_s = due_s
             heapq.heappush(self._deadlines, (due_s, group.number))
@@ -433,7 +451,7 @@ class Groups:
                 self._set_timer()
 
     def _set_timer(self) -> None:
-        """Set the timer for the first deadline."""
+        """Set the event loop timer to the earliest deadline of any group."""
         if self._timer is not None:
             self._timer.cancel()
         if self._deadlines and self._running:
@@ -443,7 +461,7 @@ class Groups:
             self._timer, self._timer_s = None, math.inf
 
     def _on_timer(self) -> None:
-        self._timer_s = -math.inf  # it is set when all that is due is done
+        self._timer_s = -math.inf  # keeps _arm from setting the timer until all due timeouts are handled
         try:
             self._time_out()
         except Exception as error:  # any error stops the node
@@ -468,7 +486,7 @@ class Groups:
 
 
 def _what_helps(error: Exception) -> str:
-    """The action after an error that only lost or old data explain; empty for others."""
+    """Return advice for the operator if ``error`` means lost or outdated data on disk, otherwise an empty string."""
     if not isinstance(error, Corrupt):
         return ""
     return f". Its disk has lost data, or an old copy was put over its files: {START_EMPTY}"
@@ -481,7 +499,7 @@ def _size(message: Message) -> int:
 
 
 def _weight(ready: Ready) -> int:
-    """The approximate size in the log."""
+    """Return the approximate number of bytes that ``ready`` adds to the write-ahead log."""
     size = size_of(ready.entries) if ready.entries else 0
     for chunk in ready.chunks:
         size += len(chunk.data)

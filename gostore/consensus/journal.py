@@ -1,28 +1,28 @@
-"""The durable side of one replica: hard state, entries and snapshots of its group, as records in the node's log.
+"""The persistent state of one Raft replica: hard state, entries and snapshots as records in the write-ahead log.
 
 Theory of operation
 ===================
 
-The node's log numbers the records of a group by *position*; an entry carries its own index, because there are other
-records too. In the order in which they are replayed:
+The node's write-ahead log numbers the records of a group by *position*. An entry stores its own Raft index, because
+entries are not the only records. Replay handles these record kinds, in the order they were written:
 
-``ENTRY``      one entry; its index follows that of the last one, or it repeats one that is known
-``TRUNCATE``   the entries from this index on are void
-``HARD``       term, vote and a hint at what is committed
-``BEGIN``      a snapshot of the state that this replica has applied starts; or, at index 0, a group is founded
-``PIECE``      a part of it; other records may lie between
-``END``        it is complete: it stands for all entries up to its index
-``INSTALL``    a snapshot of the leader starts, and voids one that is not complete
-``PART``       a part of it
-``INSTALLED``  it is complete: it stands for everything
+``ENTRY``      one entry; its index follows the last one, or it is a copy of a known entry
+``TRUNCATE``   discards the entries from this index on
+``HARD``       the term, the vote and a lower bound on the commit index
+``BEGIN``      starts a local snapshot of the applied state; at index 0, it bootstraps the group
+``PIECE``      a fragment of the local snapshot; other records may lie between fragments
+``END``        completes the local snapshot, which replaces all entries up to its index
+``INSTALL``    starts a snapshot received from the leader, and discards an incomplete one
+``PART``       a fragment of the leader's snapshot
+``INSTALLED``  completes the leader's snapshot, which replaces the whole log
 
-``BEGIN`` and ``INSTALL`` carry the version of this format, the point of the snapshot, the configuration there, the hard
-state, and the *tomb* (see :meth:`ReplicaJournal.clear`). When ``END`` is on the medium, all positions below ``BEGIN``
-are dropped; what of them is needed (entries after the snapshot, some before it for replicas that lag, a snapshot of the
-leader that is not complete) is written again right behind ``BEGIN``. ``INSTALLED`` does the same to what is below
-``INSTALL``. A ``BEGIN`` without ``END`` was interrupted, and is skipped by the replay: nothing was dropped for it.
+``BEGIN`` and ``INSTALL`` contain the format version, the snapshot's point and configuration, the hard state, and the
+tombstone (see :meth:`ReplicaJournal.clear`). Once ``END`` is on disk, all positions before ``BEGIN`` are dropped.
+Records there that are still needed are rewritten right after ``BEGIN``: the entries after the snapshot, a few entries
+before it for lagging replicas, and an incomplete snapshot from the leader. Likewise, ``INSTALLED`` drops everything
+before ``INSTALL``. A ``BEGIN`` without ``END`` was interrupted. Nothing was dropped for it, so replay skips it.
 
-Of the entries only their positions are in memory, eight bytes each.
+Only the positions of the entries are kept in memory, eight bytes each.
 """
 
 from __future__ import annotations
@@ -45,12 +45,12 @@ from gostore.storage.advice import START_EMPTY
 from gostore.storage.wal import Record, Wal
 
 FORMAT: Final = 1
-"""Of the records. A log that begins with another one is refused."""
+"""Version of the record format. A log with another version is rejected."""
 
 ENTRY, TRUNCATE, HARD, BEGIN, PIECE, END, INSTALL, PART, INSTALLED = range(9)
 
 TAIL_SIZE_BYTES_MAX: Final = 256 * 1024
-"""Applied entries that are kept in front of a new snapshot, so that a replica that lags a little needs none."""
+"""Maximum bytes of applied entries kept before a new snapshot, so that a slightly lagging replica needs no snapshot."""
 
 _INDEX: Final = struct.Struct("<Q")
 _ENTRY: Final = struct.Struct("<QB")
@@ -63,7 +63,7 @@ def _pack(value: Any) -> bytes:
 
 @dataclass(slots=True, eq=False)
 class Opening:
-    """A snapshot that is being written; ``position`` of its first record."""
+    """A snapshot that is still being written to the log. ``position`` is that of its first record."""
 
     position: int
     point: Point
@@ -73,11 +73,11 @@ class Opening:
 
 
 class ReplicaJournal:
-    """The log of one replica. Changes are durable after ``wal.sync()``, and not before.
+    """The on-disk log of one Raft replica. Changes are durable only after ``wal.sync()``.
 
-    ``start``: the point of the latest complete snapshot, and ``configuration`` in force there; ``first`` .. ``last``:
-    the indices of the entries that there are (``first`` may be below ``start``). Opening raises ``Corrupt`` for records
-    that do not follow from one another, ``NotSupported`` for another format.
+    ``start`` is the point of the latest complete snapshot, and ``configuration`` the one in effect there. ``first`` and
+    ``last`` are the indices of the stored entries; ``first`` may be below ``start``. The constructor replays the log.
+    It raises ``Corrupt`` for inconsistent records and ``NotSupported`` for another format version.
     """
 
     def __init__(self, wal: Wal, group: int) -> None:
@@ -94,18 +94,19 @@ class ReplicaJournal:
         self._installation: Opening | None = None
         self._drop_to = 0
         self._state: list[bytes] = []
-        # Of the entries that were found at the opening: (first index, term) for each change of term; configurations.
+        # Collected during replay: (first index, term) for each change of term, and (index, configuration) for each
+        # configuration entry.
         self._runs: list[tuple[int, int]] = []
         self._configurations: list[tuple[int, Configuration]] = []
         self._next = wal.last_index(group) + 1  # no other object writes into this group
         if not self.empty:
             self._replay()
 
-    # what there is
+    # queries
 
     @property
     def empty(self) -> bool:
-        """Nothing was ever written: this replica has promised nothing."""
+        """Whether nothing was ever written, so this replica has cast no vote and acknowledged no entry."""
         return self._wal.last_index(self.group) == 0
 
     @property
@@ -117,7 +118,7 @@ class ReplicaJournal:
         return max(0, self.last - self.start.index)
 
     def entries(self, first: int, last: int) -> Iterator[LogEntry]:
-        """The entries ``first`` .. ``last``, read from the log. Raises ``Corrupt``."""
+        """Read the entries ``first`` to ``last`` (inclusive) from the log. Raises ``Corrupt``."""
         assert first >= self.first, f"entry {first}: the first one is {self.first}"
         index = first
         while index <= last:
@@ -132,25 +133,28 @@ class ReplicaJournal:
                 position = self._positions[index - self.first]
 
     def restored(self) -> Restored:
-        """What the core begins with, at the opening or after :meth:`clear`: before anything is appended."""
+        """Return the initial state for a Raft core. Valid after opening or :meth:`clear`, before any append."""
         start = self.start
         runs = [run for run in self._runs if run[1] > start.term]
-        configurations = [made for made in self._configurations if made[0] > start.index]
+        configurations = [change for change in self._configurations if change[0] > start.index]
         return Restored(self.hard, start, self.configuration, max(self.last, start.index), runs, configurations)
 
     def standing(self) -> Iterator[LogEntry]:
-        """The entries behind the snapshot, read from the log. Raises ``Corrupt``."""
+        """Read the entries that follow the latest snapshot from the log. Raises ``Corrupt``."""
         return self.entries(self.start.index + 1, self.last)
 
     def take_state(self) -> list[bytes]:
-        """The pieces of the snapshot at ``start`` that were found at the opening; none: the initial state."""
+        """Return and release the contents of the snapshot that replay found. An empty list means the initial state."""
         state, self._state = self._state, []
         return state
 
     # changes
 
     def found(self, configuration: Configuration) -> None:
-        """Begin the log of a group with these first members. Without members: of a replica that will learn them."""
+        """Bootstrap an empty log with the group's initial members.
+
+        The configuration is empty for a replica that will learn the members from a leader.
+        """
         assert self.empty
         self.configuration = configuration
         self._open(BEGIN, ORIGIN, configuration)
@@ -160,7 +164,7 @@ class ReplicaJournal:
         self._write(HARD, _pack([hard.term, hard.vote, hard.commit]))
 
     def append(self, entries: Iterable[LogEntry]) -> None:
-        """Raises what the node's log raises (``Unavailable``); then nothing is changed."""
+        """Append entries to the log. If the write-ahead log raises (``Unavailable``), nothing is changed."""
         records, size, last = [], 0, self.last
         for entry in entries:
             assert entry.index == last + 1, f"entry {entry.index} behind {last}"
@@ -171,7 +175,7 @@ class ReplicaJournal:
         self.size_since_snapshot += size
 
     def truncate(self, index: int) -> None:
-        """Void the entries from ``index`` on."""
+        """Discard the entries from ``index`` on."""
         if index <= self.last:
             self._write(TRUNCATE, _INDEX.pack(index))
             self._drop_from(index)
@@ -183,24 +187,24 @@ class ReplicaJournal:
         while self._configurations and self._configurations[-1][0] >= index:
             self._configurations.pop()
 
-    # snapshots of this replica's own
+    # local snapshots (log compaction)
 
     def begin_compaction(self, point: Point, configuration: Configuration, tail_max: int) -> Opening:
-        """A snapshot of the applied state at ``point`` follows: :meth:`add_piece` and :meth:`end_compaction`.
+        """Start a local snapshot of the state at ``point``; continue with :meth:`add_piece` and :meth:`end_compaction`.
 
-        ``tail_max``: so many entries before it are kept at most. Raises what the node's log raises: then no snapshot
-        of this replica's own is open, and nothing else has changed; what was written is skipped by the replay.
+        At most ``tail_max`` entries before the snapshot are kept. If the write-ahead log raises, no local snapshot is
+        open afterwards and nothing else has changed; replay skips the records already written.
         """
         tail, size = point.index + 1, 0
-        kept = list(self.entries(max(self.first, point.index - tail_max + 1), self.last))
-        for entry in reversed([entry for entry in kept if entry.index <= point.index]):
+        candidates = list(self.entries(max(self.first, point.index - tail_max + 1), self.last))
+        for entry in reversed([entry for entry in candidates if entry.index <= point.index]):
             size += len(entry.payload)
             if size > TAIL_SIZE_BYTES_MAX:
                 break
             tail = entry.index
-        self._compaction = None  # the record voids one that is open
-        entries, installation = kept[len(kept) - (self.last - tail + 1) :], self._installation
-        # After a restart much may be written and not known to be committed, in all groups at once.
+        self._compaction = None  # the BEGIN record cancels any open local snapshot
+        entries, installation = candidates[len(candidates) - (self.last - tail + 1) :], self._installation
+        # After a restart, all groups at once may have many entries that are not known to be committed.
         self._wal.check_spare(sum(len(entry.payload) for entry in entries))
         compaction = self._open(BEGIN, point, configuration)
         compaction.tail = tail
@@ -208,8 +212,8 @@ class ReplicaJournal:
         if installation is not None:
             records.append((0, INSTALL, self._head(installation.point, installation.configuration)))
             records += [(0, PART, part) for part in installation.parts]
-        # All or none: behind an INSTALL with some of its parts, the next one to come would not follow the last. And not
-        # in one with BEGIN: the first that waits for the disk is taken at any size.
+        # Write these atomically: after an INSTALL with only some of its parts, the next part would leave a gap. Write
+        # them separately from BEGIN, because the write-ahead log accepts the first pending write at any size.
         written = self._write_all(records)
         self._compaction = compaction
         self._positions[tail - self.first :] = array("Q", written[: len(entries)])
@@ -218,7 +222,7 @@ class ReplicaJournal:
         return compaction
 
     def is_open(self, compaction: Opening) -> bool:
-        """False when a snapshot of the leader has taken its place meanwhile."""
+        """Return whether ``compaction`` is still in progress. False if a snapshot from the leader has superseded it."""
         return self._compaction is compaction
 
     def add_piece(self, piece: bytes) -> None:
@@ -226,7 +230,7 @@ class ReplicaJournal:
         self._write(PIECE, piece)
 
     def end_compaction(self) -> int:
-        """It is complete. When that is on the medium, :meth:`drop` to the position that this returns."""
+        """Complete the local snapshot, and return the position to pass to :meth:`drop` after the next sync."""
         assert self._compaction is not None
         compaction, self._compaction = self._compaction, None
         self._write(END, b"")
@@ -240,7 +244,7 @@ class ReplicaJournal:
         del self._positions[:gone]
         self.size_since_snapshot = 0
 
-    # snapshots of the leader
+    # snapshots received from the leader
 
     def begin_installation(self, point: Point, configuration: Configuration) -> None:
         self._installation = self._open(INSTALL, point, configuration)
@@ -251,11 +255,14 @@ class ReplicaJournal:
         self._installation.parts.append(part)
 
     def give_up_installation(self) -> None:
-        """Nothing more of it will come: keep it no longer."""
+        """Discard the partly received snapshot, because the leader will send no more of it."""
         self._installation = None
 
     def end_installation(self) -> list[bytes]:
-        """It stands for everything; returns its pieces. :meth:`take_drop` tells what may go when that is synced."""
+        """Complete the leader's snapshot, which replaces the whole log, and return its contents.
+
+        :meth:`take_drop` then returns the position before which records may be dropped after the next sync.
+        """
         assert self._installation is not None
         pieces = pieces_of(self._installation.parts)
         self._write(INSTALLED, b"")
@@ -272,9 +279,9 @@ class ReplicaJournal:
         self.size_since_snapshot = 0
 
     def clear(self, hard: HardState, tomb: Point) -> None:
-        """Forget everything but the term. ``tomb``: the last point that was here.
+        """Erase the log and the snapshot, keeping only ``hard`` and the tombstone ``tomb``, the log's last point.
 
-        A replica without its log must not vote before it holds that much again (see :mod:`.group`).
+        The replica must not vote until its log has reached ``tomb`` again (see :mod:`gostore.consensus.group`).
         """
         self.hard, self.tomb = hard, tomb
         self.begin_installation(ORIGIN, NOBODY)
@@ -283,7 +290,7 @@ class ReplicaJournal:
     # dropping
 
     def take_drop(self) -> int:
-        """The position to which :meth:`drop` may go when what is written now is synced; 0: nowhere."""
+        """Return and reset the position to pass to :meth:`drop` after the next sync; 0 if there is nothing to drop."""
         position, self._drop_to = self._drop_to, 0
         return position
 
@@ -301,7 +308,7 @@ class ReplicaJournal:
         return self._write_all([(0, kind, payload)])[0]
 
     def _write_all(self, records: Sequence[tuple[int, int, bytes]]) -> range:
-        """(term, kind, payload) of each; returns their positions. If it raises, none is written."""
+        """Atomically append ``(term, kind, payload)`` records and return their positions."""
         begin = self._next
         self._wal.append_all(self.group, begin, records)
         self._next += len(records)
@@ -318,11 +325,11 @@ class ReplicaJournal:
 
 
 class _Replay:
-    """Builds a journal from its records."""
+    """Rebuilds a :class:`ReplicaJournal` from its records in the write-ahead log."""
 
     def __init__(self, journal: ReplicaJournal) -> None:
         self._journal = journal
-        self._first: Opening | None = None  # the record at the front, until it is complete
+        self._first: Opening | None = None  # the snapshot at the start of the log, until it is complete
         self._began = False
         self._keep_from = 0
         self._state: list[bytes] = []
@@ -332,7 +339,7 @@ class _Replay:
         if not self._began and kind not in (BEGIN, INSTALL):
             raise self._wrong(f"it begins with a record of kind {kind}")
         if self._first is not None and self._first is journal._installation and kind in (ENTRY, TRUNCATE, PIECE, END):
-            return  # it belonged to what the snapshot in front is about to replace
+            return  # this record belongs to the log that the leading snapshot is about to replace
         if kind == ENTRY:
             self._entry(record)
         elif kind == TRUNCATE:
@@ -354,7 +361,7 @@ class _Replay:
             self._complete(installation)
             journal._install(installation)
         else:
-            raise self._wrong(f"a record of kind {kind} where none can be")
+            raise self._wrong(f"a record of kind {kind} is out of place")
 
     def _wrong(self, why: str) -> Corrupt:
         return Corrupt(f"the log of group {self._journal.group} is damaged: {why}. Do not use it: {START_EMPTY}")
@@ -372,7 +379,8 @@ class _Replay:
         opening = Opening(record.index, Point(*point), Configuration.from_wire(configuration))
         journal.hard, journal.tomb = HardState(*hard), Point(*tomb)
         if not self._began:
-            # What was before it is dropped, so it is complete; entries behind it may be older than its point.
+            # Earlier records were dropped, so this snapshot must be complete. Entries that follow this record may
+            # precede the snapshot's point.
             self._began = True
             journal.start, journal.configuration = opening.point, opening.configuration
             journal.first = opening.point.index + 1
@@ -387,10 +395,10 @@ class _Replay:
         index, kind = _ENTRY.unpack_from(record.payload)
         if not journal._positions and self._first is not None and 0 < index <= journal.start.index:
             journal.first = index
-        place = index - journal.first
-        if not 0 <= place <= len(journal._positions):
+        offset = index - journal.first
+        if not 0 <= offset <= len(journal._positions):
             raise self._wrong(f"entry {index} follows {journal.last}")
-        if place == len(journal._positions):
+        if offset == len(journal._positions):
             journal._positions.append(record.index)
             if index > journal.start.index:
                 journal.size_since_snapshot += len(record.payload) - _ENTRY.size
@@ -402,10 +410,10 @@ class _Replay:
             if kind == CONFIGURATION:
                 journal._configurations.append((index, Configuration.unpack(record.payload[_ENTRY.size :])))
             return
-        known = journal._wal.term(journal.group, journal._positions[place])
+        known = journal._wal.term(journal.group, journal._positions[offset])
         if known != record.term:
             raise self._wrong(f"entry {index} has two terms, {known} and {record.term}")
-        journal._positions[place] = record.index
+        journal._positions[offset] = record.index
 
     def _complete(self, opening: Opening) -> None:
         try:
@@ -417,11 +425,11 @@ class _Replay:
             self._first = None
 
     def finish(self) -> tuple[int, list[bytes]]:
-        """The position of what is needed, and the state."""
+        """Validate the replayed log. Return the position of the first record still needed, and the snapshot."""
         journal = self._journal
         if self._first is not None:
             raise self._wrong("it begins with a snapshot that has no end")
-        # What was interrupted is begun anew; its sender has forgotten how far it was.
+        # An interrupted snapshot starts over, because its sender no longer knows how far it got.
         journal._compaction = journal._installation = None
         if journal.last < journal.start.index:
             raise self._wrong(f"it ends at {journal.last}, before its snapshot at {journal.start.index}")

@@ -1,32 +1,34 @@
-"""What a replica does while it leads: replication, commit, reads, hand-over, membership, going quiet. Pure.
+"""The leader's part of Raft: replication, commit, reads, leadership transfer, membership changes, quiescence. Pure.
 
-There is one object for each leadership, and it ends with the term. Its messages need not wait until the leader's own
-log is synced: for a commit, the leader counts itself only up to ``log.durable``.
+A :class:`Leadership` object lasts for at most one term. The leader may send messages before its own log is synced,
+because it counts itself toward a commit only up to ``log.durable``.
 
-*Commit.* An index is committed when a quorum holds it durably and its entry is of this term (Raft, 5.4.2).
+*Commit.* An index is committed when a quorum has it on disk and its entry is from the current term (Raft, 5.4.2).
 
-*Reads* (Raft, 8; Ongaro 2014, 6.4). A read takes the commit index, once an entry of this term is committed, and may be
-answered when a quorum has answered a heartbeat that was sent later: then no newer leader had committed anything before.
-One round of heartbeats serves all reads that came since the last one was sent; while one is on its way, or until the
-next heartbeat is due, they gather for the next. No clock is trusted. No more followers are asked than a quorum needs:
-those that answered the latest rounds. The others are asked when these do not answer at once.
+*Reads* use the read-index protocol (Raft, 8; Ongaro 2014, 6.4), which does not rely on clocks. Once an entry of this
+term is committed, a read records the commit index. It may be served when a quorum has replied to a later heartbeat,
+which proves that no newer leader had committed anything before. One heartbeat round serves all reads that arrived since
+the previous round. While a round is in flight, new reads wait for the next one, at most until the next regular
+heartbeat. The leader asks only as many followers as a quorum needs, choosing those that replied to the latest rounds.
+It asks the others if these do not reply promptly.
 
-*Followers learn of a commit* with the next append or heartbeat, whichever comes first: a message for that alone would
-be a third of what a write costs. Only two followers are told at once: one that was removed, and one with waiting reads.
+*Followers learn of a commit* from the next append or heartbeat. A separate message would account for a third of the
+cost of a write. Only a removed follower and a follower with waiting reads are notified at once.
 
-*Snapshots* go only to followers that were heard of lately: a frozen state costs memory, and a follower that returns
-after a while would need a later one.
+*Snapshots* are sent only to followers that were heard from recently. A frozen state costs memory, and a follower that
+returns much later would need a newer snapshot anyway.
 
-*Quorum check.* A leader whose quorum was silent for an election time-out steps down, so that its clients look
-elsewhere (Ongaro 2014, 6.2). That needs fewer answers than the followers need heartbeats: every second one asks for
-none, if the follower has answered the one before and holds the whole log. All groups of a node do so at the same time,
-which saves the packet. Such a follower counts as heard, so it has as many chances to answer as otherwise.
+*Quorum check.* A leader that has not heard from a quorum for an election timeout steps down, so that its clients try
+another node (Ongaro 2014, 6.2). This check needs fewer replies than followers need heartbeats. Every second heartbeat
+therefore requests no reply, if the follower replied to the previous one and has the whole log. All groups of a node
+skip the same heartbeat's reply, which saves a packet. The follower counts as having replied, so it gets as many chances
+to reply before the timeout as it otherwise would.
 
-*Going quiet.* When there is nothing to do for a while, everybody is up to date and lately heard of, the heartbeats say
-``quiet``; a follower that holds and knows everything stops its timer and says so; when all have, the leader stops too.
-A member that is down keeps the group awake. Whatever is to be written wakes the leader, its next message the followers.
-Reads wake no follower, unless their round is not answered.
-The followers do not notice the death of a quiet leader: the failure detector calls :meth:`Raft.wake`.
+*Quiescence.* When the group has been idle for a while and all followers are up to date and responsive, heartbeats carry
+the flag ``quiet``. A follower that has all entries and knows that they are committed stops its timer and replies with
+the same flag. When all have done so, the leader stops its timer too. A member that is down keeps the group awake. Any
+write wakes the leader, whose next message wakes the followers. Reads wake no follower unless their heartbeat round goes
+unanswered. Followers cannot notice the crash of a quiescent leader, so the failure detector calls :meth:`Raft.wake`.
 """
 
 from __future__ import annotations
@@ -62,14 +64,20 @@ from gostore.consensus.tunables import CHUNK_SIZE_BYTES_MAX, RaftTunables
 from gostore.core.errors import BadRequest, TooLarge, Unavailable
 
 ASK_OTHERS_AFTER: Final = 1 / 8
-"""Part of the time between heartbeats. Shorter: a silent follower delays reads less; longer: slow ones can answer."""
+"""How long a read waits for the preferred followers before all voters are asked, as a fraction of ``heartbeat_s``.
+
+With a smaller value a silent follower delays reads less; a larger one gives slow followers time to reply.
+"""
 
 Reader = tuple[str | None, int]
-"""(Follower, its number), or (None, the context of a read at this node)."""
+"""Identifies a pending read: (follower, its request number), or (None, context) for a read at the leader itself."""
 
 
 class Leadership:
-    """``over``: the replica must step down. ``quiet``: no timer runs."""
+    """The state and behaviour of a Raft leader during one term.
+
+    ``over`` is set when the replica must step down. ``quiet`` is set while the group is quiescent and no timer runs.
+    """
 
     def __init__(
         self,
@@ -90,17 +98,17 @@ class Leadership:
         self.over = False
         self.quiet = False
         self.confirmed: list[tuple[int, int]] = []
-        """The local reads that have an index: (context, index)."""
+        """Local reads that a quorum has confirmed, as (context, read index)."""
         self.progress: dict[str, Progress] = {}
         self._round = 0
-        self._heartbeat_round = 0  # the latest one that was not only for reads
+        self._heartbeat_round = 0  # the latest regular heartbeat round, as opposed to a round only for reads
         self._quiet_round: int | None = None
         self._active_s = now_s
         self._heartbeat_s = now_s
         self._snapshots = 0
         self._new_reads: list[Reader] = []
-        self._reads: deque[tuple[int, int, list[Reader]]] = deque()  # (round, index, who)
-        self._ask_others_s = math.inf  # then those that were spared the latest round of reads are asked, too
+        self._reads: deque[tuple[int, int, list[Reader]]] = deque()  # (round, read index, readers)
+        self._ask_others_s = math.inf  # when to also ask the followers left out of the latest read round
         self._transfer_to: str | None = None
         self._transfer_until_s = math.inf
         self._uncommitted_size = log.size_between(log.committed + 1, log.last.index)
@@ -122,13 +130,16 @@ class Leadership:
     # requests
 
     def propose(self, payloads: Sequence[bytes], now_s: float) -> Point:
-        """The point of the first entry. Raises ``TooLarge`` and ``Unavailable``, both definite."""
+        """Append commands to the log and return the point of the first one.
+
+        Raises ``TooLarge`` or ``Unavailable``; both are definite.
+        """
         self._check_not_leaving()
         size = sum(map(len, payloads))
         for payload in payloads:
             if len(payload) > self._tunables.entry_size_bytes_max:
-                most = self._tunables.entry_size_bytes_max
-                raise TooLarge(f"an entry of {len(payload)} bytes; at most {most} are allowed: split it")
+                size_max = self._tunables.entry_size_bytes_max
+                raise TooLarge(f"an entry of {len(payload)} bytes; at most {size_max} are allowed: split it")
         if self._uncommitted_size and self._uncommitted_size + size > self._tunables.uncommitted_size_bytes_max:
             raise Unavailable(
                 f"{self._uncommitted_size} bytes wait for their commit, at most "
@@ -137,7 +148,7 @@ class Leadership:
         return self._append(COMMAND, map(bytes, payloads), now_s)
 
     def change(self, voters: tuple[str, ...], learners: tuple[str, ...], now_s: float) -> Point:
-        """Begin a change of the members; returns the point of its first entry. See :meth:`Raft.change`."""
+        """Start a membership change and return the point of its first entry. See :meth:`Raft.change`."""
         self._check_not_leaving()
         configuration = self._log.configuration
         if not self.settled:
@@ -149,7 +160,7 @@ class Leadership:
         except ValueError as error:
             raise BadRequest(f"not a configuration: {error}") from None
         if not voters:
-            raise BadRequest("a group needs a voter; to end a group, its replicas are removed")
+            raise BadRequest("a group needs a voter; to delete a group, remove its replicas instead")
         for name in voters:
             if name not in configuration.voters and not self.caught_up(name):
                 raise Unavailable(
@@ -159,7 +170,7 @@ class Leadership:
         return self._configure(target, now_s)
 
     def caught_up(self, name: str) -> bool:
-        """Whether a follower lacks so few entries that it may become a voter."""
+        """Return whether a follower is missing so few entries that it may become a voter."""
         progress = self.progress.get(name)
         lag = self._tunables.learner_lag_entries_max
         return (
@@ -170,23 +181,27 @@ class Leadership:
         )
 
     def up_to_date(self, name: str) -> bool:
-        """Whether a follower has all that was written while it was away."""
+        """Return whether a follower has all entries that were written while it was down."""
         progress = self.progress.get(name)
         return progress is not None and progress.up_to_date
 
     def returned(self, name: str) -> None:
-        """A follower has started again: what was on its way to it is lost."""
+        """Handle a follower's restart: the appends in flight to it are lost, so probe its log again."""
         progress = self.progress.get(name)
         if progress is not None and progress.state == REPLICATE and progress.match < self._log.last.index:
             progress.probe_again()
 
     def held_by_all(self, now_s: float) -> int:
-        """The index up to which every follower that is heard of has acknowledged the log."""
-        live = (one.match for one in self.progress.values() if not (one.leaving or self._is_silent(one, now_s)))
+        """Return the index up to which every responsive follower has acknowledged the log."""
+        live = (
+            progress.match
+            for progress in self.progress.values()
+            if not (progress.leaving or self._is_silent(progress, now_s))
+        )
         return min(live, default=self._log.last.index)
 
     def transfer(self, to: str | None, now_s: float) -> str:
-        """Hand over. See :meth:`Raft.transfer`."""
+        """Start a leadership transfer and return the successor. See :meth:`Raft.transfer`."""
         self._check_not_leaving()
         candidates = [name for name in self._log.configuration.voters if name != self._name]
         if to is None and candidates:
@@ -200,11 +215,11 @@ class Leadership:
         return to
 
     def read(self, reader: Reader, now_s: float) -> bool:
-        """Begin to find an index for a read. Returns False if too many reads wait."""
+        """Queue a read for confirmation by the next heartbeat round. Return False if too many reads are waiting."""
         if len(self._new_reads) + sum(len(readers) for _, _, readers in self._reads) >= self._tunables.reads_max:
             return False
         if self.quiet and not self._reading:
-            # One round with the group as quiet as it is; what is not answered by then wakes it.
+            # Run one round without leaving the quiescent state. If it is unanswered by then, the group wakes.
             self._plan_heartbeat(now_s + self._tunables.heartbeat_s)
         self._new_reads.append(reader)
         return True
@@ -217,7 +232,7 @@ class Leadership:
         if self._transfer_to is not None:
             raise Unavailable(f"leadership is being transferred to {self._transfer_to}: try again there, or later")
         if not self._log.configuration.is_voter(self._name):
-            # It could not learn the outcome of its commands: once its removal is committed, it receives nothing more.
+            # A removed leader receives nothing once its removal commits, so it could not learn a command's outcome.
             raise Unavailable(f"{self._name} is being removed from the group: try again at another member")
 
     # the log
@@ -236,15 +251,15 @@ class Leadership:
         return point
 
     def _meet_members(self, now_s: float) -> None:
-        """Keep a progress for each member, and dismiss replicas that were removed."""
+        """Create a :class:`Progress` for each new member, and mark removed replicas as leaving."""
         members = self._log.configuration.members
         for name in members:
             if name == self._name:
                 continue
             known = self.progress.get(name)
             if known is None or known.leaving:
-                # A replica that returns may have lost its log, so nothing is assumed about it. Begin with the latest
-                # entry, which always exists.
+                # A replica that rejoins may have lost its log, so assume nothing about it. Probe with the latest entry,
+                # which always exists.
                 self.progress[name] = Progress(self._log.last.index, now_s)
         for name, progress in self.progress.items():
             if name not in members:
@@ -252,7 +267,7 @@ class Leadership:
                 progress.leave_s = math.inf
 
     def advance(self, now_s: float) -> None:
-        """Commit the entries that a quorum holds."""
+        """Advance the commit index to the last entry of this term that a quorum has on disk."""
         log = self._log
         matches = {name: progress.match for name, progress in self.progress.items()}
         matches[self._name] = log.durable
@@ -277,7 +292,7 @@ class Leadership:
             self._resign()
 
     def _resign(self) -> None:
-        """The change removed the leader itself: transfer leadership to the follower with the longest log."""
+        """Step down after being removed from the voters, and transfer leadership to the voter with the longest log."""
         successor = self._furthest(self._log.configuration.voters)
         for name, progress in self.progress.items():
             self._send(name, Heartbeat(self._term, min(progress.match, self._log.committed)))
@@ -285,42 +300,43 @@ class Leadership:
         self.over = True
 
     def _furthest(self, names: Sequence[str]) -> str:
-        """The follower with the longest log; the first one if there are several."""
+        """Return the follower in ``names`` with the longest acknowledged log; the first one in case of a tie."""
         return max(names, key=lambda name: self.progress[name].match)
 
-    # messages of followers
+    # messages from followers
 
     def heard(self, source: str, now_s: float) -> Progress | None:
-        """Note that a follower is alive. Returns None for a replica to which this leader does not send."""
+        """Record that a follower is alive and return its progress, or None if this leader does not track it."""
         progress = self.progress.get(source)
         if progress is not None:
             progress.heard_s = now_s
         return progress
 
     def has_work(self, progress: Progress) -> bool:
-        """Whether a message of this follower may have made work: something to send to it, to apply or to ask for.
+        """Return whether a message from this follower may have left something to send, to apply or to confirm.
 
-        A snapshot for another follower that must be tried again is sent with the next heartbeat at the latest.
+        A snapshot that must be retried for another follower is not considered; it is sent with the next heartbeat at
+        the latest.
         """
         log = self._log
         return progress.lacks(log.last.index) or log.applied < log.committed or bool(self._new_reads)
 
     def on_append_reply(self, progress: Progress, message: AppendReply, now_s: float) -> None:
         assert message.match <= self._log.last.index, f"{message.match} of {self._log.last.index} acknowledged"
-        met = progress.state == REPLICATE
-        news = progress.accepted(message.match, now_s)
-        if not met and progress.state == REPLICATE:
+        was_replicating = progress.state == REPLICATE
+        advanced = progress.accepted(message.match, now_s)
+        if not was_replicating and progress.state == REPLICATE:
             progress.owed = self._log.last.index
-        if news:
+        if advanced:
             if message.match > self._log.committed:
                 self.advance(now_s)
             self._hand_over()
 
     def on_append_reject(self, progress: Progress, message: AppendReject) -> None:
         hint = message.hint
-        # The entries before it are dropped: the follower needs a snapshot.
-        meeting = hint if hint.index < self._log.start.index else self._log.last_not_above(hint)
-        progress.rejected(message.rejected, meeting.index + 1)
+        # If the hint lies before the start of the log, those entries were compacted and the follower needs a snapshot.
+        common = hint if hint.index < self._log.start.index else self._log.last_not_above(hint)
+        progress.rejected(message.rejected, common.index + 1)
 
     def on_heartbeat_reply(self, progress: Progress, message: HeartbeatReply) -> None:
         progress.round = max(progress.round, message.round)
@@ -340,13 +356,13 @@ class Leadership:
         if message.wanted == transfer.number + 1 and transfer.data is not None:
             transfer.advance()
         elif message.wanted < transfer.number:
-            # It lost its part of the snapshot, and the parts are not kept here: begin with a new snapshot.
+            # The follower lost the chunks it had received, and the leader does not keep them: start a new snapshot.
             progress.probe_again()
 
     # sending
 
     def flush(self, now_s: float) -> None:
-        """Send pending entries and heartbeats. All work since the last call shares messages."""
+        """Send pending entries and the heartbeats for new reads, batching all work since the last call."""
         if self.over:
             return
         if not self.quiet:
@@ -361,28 +377,32 @@ class Leadership:
                 self._confirm_reads()
 
     def _ask_voters(self, now_s: float) -> bool:
-        """Ask voters to confirm the leadership: as many as needed, or all that have not answered.
+        """Send heartbeats that confirm the leadership for reads: first to just enough voters, then to all that remain.
 
-        Returns False if there is no other voter to ask.
+        Return False if there is no other voter to ask.
         """
         configuration, number = self._log.configuration, self._round
-        asked = [one for one in self.progress.items() if one[1].round < number and configuration.is_voter(one[0])]
+        targets = [item for item in self.progress.items() if item[1].round < number and configuration.is_voter(item[0])]
         if self._ask_others_s == math.inf and not configuration.joint:
-            # A follower with a slow disk sends messages all the time while there are writes, but answers late.
-            asked.sort(key=lambda one: (one[1].round, one[1].heard_s), reverse=True)
-            del asked[len(configuration.voters) // 2 + (self._name not in configuration.voters) :]
+            # Sort by round first: during writes, a follower with a slow disk is heard often but replies late.
+            targets.sort(key=lambda item: (item[1].round, item[1].heard_s), reverse=True)
+            del targets[len(configuration.voters) // 2 + (self._name not in configuration.voters) :]
             self._ask_others_s = now_s + ASK_OTHERS_AFTER * self._tunables.heartbeat_s
-        for name, progress in asked:
+        for name, progress in targets:
             self._send_heartbeat(name, progress, number, quiet=self._quiet_round is not None)
-        return bool(asked)
+        return bool(targets)
 
     def _attach_reads(self) -> None:
-        """Answer the waiting reads together with the round that is being sent."""
+        """Assign the new reads to the current heartbeat round, with the commit index as their read index."""
         self._reads.append((self._round, self._log.committed, self._new_reads))
         self._new_reads = []
 
     def _replicate(self, name: str, progress: Progress, latest: Append | None, now_s: float) -> Append | None:
-        """``latest``: the last append to the one before, which may serve here too; returns the last one to this one."""
+        """Send a follower the entries or snapshot chunk that it is missing, as far as flow control allows.
+
+        ``latest`` is the last append built for the previous follower, and is reused if it fits. Return the last append
+        built, for the next follower.
+        """
         log, tunables = self._log, self._tunables
         while progress.next <= log.last.index and progress.may_send(tunables):
             if progress.next <= log.start.index:
@@ -436,7 +456,7 @@ class Leadership:
         self._send(name, Heartbeat(self._term, progress.told, number, quiet))
 
     def _hand_over(self) -> None:
-        """Tell the successor to start its election, once it has the whole log."""
+        """Send ``TimeoutNow`` to the target of a leadership transfer once it has the whole log."""
         if self._transfer_to is None:
             return
         progress = self.progress.get(self._transfer_to)
@@ -464,12 +484,12 @@ class Leadership:
             self._send(source, ReadReply(self._term, number, index))
 
     def take_confirmed(self) -> list[tuple[int, int]]:
-        """Remove and return ``confirmed``."""
+        """Return and clear the confirmed local reads, as (context, read index)."""
         confirmed, self.confirmed = self.confirmed, []
         return confirmed
 
     def give_up(self) -> list[int]:
-        """End the leadership: all reads fail. Tells the followers, and returns the contexts of the local reads."""
+        """Fail all pending reads on stepping down: notify the followers, and return the contexts of the local reads."""
         waiting = [*self._new_reads, *(reader for _, _, readers in self._reads for reader in readers)]
         for source, number in waiting:
             if source is not None:
@@ -479,7 +499,7 @@ class Leadership:
     # time
 
     def touch(self, now_s: float) -> None:
-        """There is work: postpone the quiet phase."""
+        """Record activity, which postpones quiescence or wakes a quiescent leader."""
         self._active_s = now_s
         if self._quiet_round is None and not self.quiet:
             return
@@ -493,7 +513,7 @@ class Leadership:
             self._heartbeat_s = now_s
 
     def timeout(self, now_s: float) -> None:
-        """Call it at ``deadline_s``."""
+        """Handle the timers that are due: read rounds, transfer expiry and heartbeats. Call it at ``deadline_s``."""
         if now_s >= self._ask_others_s:
             self._ask_voters(now_s)
             self._ask_others_s = math.inf
@@ -525,26 +545,26 @@ class Leadership:
             self._quiet_round = None
         elif self._quiet_round is None:
             self._quiet_round = self._round
-        spares = not (idle or self._reads) and round(self._heartbeat_s / self._tunables.heartbeat_s) % 2 == 0
+        skip_replies = not (idle or self._reads) and round(self._heartbeat_s / self._tunables.heartbeat_s) % 2 == 0
         for name, progress in self.progress.items():
             progress.quiet = progress.quiet and idle
-            if spares and progress.round >= before > 0 and progress.match == self._log.last.index:
-                progress.heard_s = now_s + self._tunables.heartbeat_s / 2  # as if it had answered
+            if skip_replies and progress.round >= before > 0 and progress.match == self._log.last.index:
+                progress.heard_s = now_s + self._tunables.heartbeat_s / 2  # count it as if it had replied
                 self._send_heartbeat(name, progress, 0)
             else:
                 self._retry(progress, now_s)
                 self._send_heartbeat(name, progress, self._round, quiet=idle)
         if self._reads:
-            self._confirm_reads()  # a leader without followers gets no answers
+            self._confirm_reads()  # a leader without followers gets no replies
         self._hand_over()
         self.quiet = idle and not self.progress
 
     def _retry(self, progress: Progress, now_s: float) -> None:
-        """Let the next :meth:`flush` send again what a follower has not acknowledged in time."""
+        """Make the next :meth:`flush` resend the entries or chunk that a follower has not acknowledged in time."""
         transfer = progress.transfer
         if transfer is not None and self._is_silent(progress, now_s):
             if transfer.snapshot.point.index < self._log.start.index:
-                progress.probe_again()  # it would need another snapshot afterwards
+                progress.probe_again()  # this snapshot is already too old: the follower would need another
         elif transfer is not None and now_s >= transfer.sent_s + self._tunables.retry_s:
             transfer.sent_s = -math.inf
         elif progress.overdue(now_s, self._tunables):
@@ -557,9 +577,9 @@ class Leadership:
                 del self.progress[name]
 
     def dismiss(self, name: str, last: Point, now_s: float) -> None:
-        """A replica that was removed while it was away asks for votes: send it the log up to its removal, if available.
+        """Inform a removed replica that requests votes of its removal, by sending it the log up to that entry.
 
-        ``last``: the end of its own log.
+        ``last`` is the end of that replica's log. Does nothing if the entries that it needs were compacted.
         """
         log = self._log
         if name in self.progress or not log.start.index < log.configuration_index <= log.committed:
@@ -572,7 +592,7 @@ class Leadership:
         progress.leave_s = now_s + self._tunables.election_timeout_s
 
     def forget(self, name: str) -> None:
-        """A removed replica has learned of its removal."""
+        """Stop tracking a removed replica that has learned of its removal."""
         self.progress.pop(name, None)
 
     def _has_quorum(self, now_s: float) -> bool:

@@ -1,10 +1,11 @@
-"""The log of one replica as its core sees it: the latest entries in memory, the terms of all, who is a member. Pure.
+"""The Raft core's in-memory view of the log: recent entries, the terms of all entries, and the configurations. Pure.
 
-Indices, in order: ``start`` (the snapshot) <= applied <= committed <= last; and, independent of these, ``durable`` <=
-``handed`` <= last: what the driver reported as synced, and what it was given to write.
+Two invariants hold: ``start`` (the snapshot) <= ``applied`` <= ``committed`` <= ``last``, and, independently,
+``durable`` <= ``handed`` <= ``last``. ``handed`` is the last index given to the driver for writing, and ``durable`` the
+last one that it reported as synced.
 
-The terms of all entries are kept as runs (a term, and the first index that has it), so that no question of the protocol
-reads the disk; only a follower that lags, and a replica that starts, have old entries read.
+Terms are run-length encoded as (first index, term), so that no protocol decision reads the disk. Old entries are read
+only for a lagging follower and at startup.
 """
 
 from __future__ import annotations
@@ -20,9 +21,11 @@ from gostore.consensus.tunables import RaftTunables
 
 
 class RaftLog:
-    """``start``: the point before the first entry that exists. ``last``: the point of the last one.
+    """The log of one Raft replica, with a cache of recent entries in front of the driver's storage.
 
-    ``configuration``: the latest one, committed or not, which is in force. ``configuration_index``: of its entry.
+    ``start`` is the point just before the first entry, and ``last`` the point of the last entry. ``configuration`` is
+    the latest configuration, which is in effect whether committed or not. ``configuration_index`` is the index of its
+    entry.
     """
 
     def __init__(self, restored: Restored, storage: Storage, tunables: RaftTunables) -> None:
@@ -56,9 +59,9 @@ class RaftLog:
         self.configuration_index, self.configuration = self._configurations[-1]
 
     def _warm(self) -> None:
-        """Have the latest entries in memory, as before the start."""
-        last, most = self.last.index, self._tunables.cache_entries_max
-        wanted = max(self.start.index, last - most) + 1
+        """Load the latest entries from storage into the cache at startup."""
+        last, count_max = self.last.index, self._tunables.cache_entries_max
+        wanted = max(self.start.index, last - count_max) + 1
         entries: list[LogEntry] = []
         while wanted + len(entries) <= last:
             entries += self._storage.entries(wanted + len(entries), last)
@@ -67,38 +70,39 @@ class RaftLog:
         while self._cached_size > self._tunables.cache_size_bytes_max:
             self._drop_cached(1)
 
-    # what there is
+    # queries
 
     def configuration_at(self, index: int) -> Configuration:
-        """The one in force after the entry ``index``, which is not below ``start``."""
+        """Return the configuration in effect after the entry ``index``, which must not be below ``start``."""
         assert index >= self.start.index
         return [configuration for first, configuration in self._configurations if first <= index][-1]
 
     def may_stand(self, name: str) -> bool:
-        """Whether it has a vote, or had one before a change that is not known to be committed.
+        """Return whether ``name`` may be a candidate: it is a voter, or its removal is not known to be committed.
 
-        Such a one may be the only one with the entry that the others need to be without it (thesis 4.2.2).
+        Such a replica may be the only one that has the entry that removes it, which the others need (Ongaro's thesis,
+        4.2.2).
         """
         if name in self.configuration.voters:
             return True
         return any(
             configuration.is_voter(name)
-            for place, (_, configuration) in enumerate(self._configurations)
-            if place + 1 == len(self._configurations) or self._configurations[place + 1][0] > self.committed
+            for position, (_, configuration) in enumerate(self._configurations)
+            if position + 1 == len(self._configurations) or self._configurations[position + 1][0] > self.committed
         )
 
     def term(self, index: int) -> int | None:
-        """Of the entry, or of the point at ``start``; None for what is before or behind the log."""
+        """Return the term of the entry ``index`` (or of the snapshot, at ``start``), or None outside the log."""
         if not self.start.index <= index <= self.last.index:
             return None
-        first, term = self._runs[-1]  # most often it is there
+        first, term = self._runs[-1]  # most lookups are in the latest term
         return term if index >= first else self._runs[bisect_right(self._runs, index, key=lambda run: run[0]) - 1][1]
 
     def holds(self, point: Point) -> bool:
         return point == self.last or self.term(point.index) == point.term
 
     def last_not_above(self, point: Point) -> Point:
-        """The last place up to index ``point.index`` whose term is not above ``point.term``; ``start`` if none is."""
+        """Return the last point whose index and term do not exceed those of ``point``, or ``start`` if none does."""
         index = min(point.index, self.last.index)
         for first, term in reversed(self._runs):
             if first <= index:
@@ -108,7 +112,7 @@ class RaftLog:
         return self.start
 
     def slice(self, first: int, last: int, size_max: int, count_max: int | None = None) -> list[LogEntry]:
-        """The entries ``first`` .. ``last``, as many as the bounds allow, but at least one."""
+        """Return the entries ``first`` to ``last``, limited by ``size_max`` and ``count_max``, but at least one."""
         assert self.start.index < first <= last <= self.last.index, f"{first}..{last} of {self.start}..{self.last}"
         if count_max is not None:
             last = min(last, first + count_max - 1)
@@ -119,25 +123,25 @@ class RaftLog:
                 return cached
         else:
             source = self._storage.entries(first, min(last, self._cached_from - 1))
-        found: list[LogEntry] = []
+        entries: list[LogEntry] = []
         size = 0
         for entry in source:
             size += len(entry.payload)
-            if found and size > size_max:
+            if entries and size > size_max:
                 break
-            found.append(entry)
-        assert found, f"the storage has no entry {first}"
-        assert found[0].index == first, f"the storage gave entry {found[0].index} for {first}"
-        return found
+            entries.append(entry)
+        assert entries, f"the storage has no entry {first}"
+        assert entries[0].index == first, f"the storage gave entry {entries[0].index} for {first}"
+        return entries
 
     def size_between(self, first: int, last: int) -> int:
-        """Payloads of the entries ``first`` .. ``last``, in bytes, as far as they are in memory."""
+        """Return the payload bytes of the entries ``first`` to ``last``, counting only those in the cache."""
         from_here = max(0, first - self._cached_from)
         return size_of(self._cached[from_here : max(0, last + 1 - self._cached_from)])
 
     @property
     def unwritten(self) -> bool:
-        """There is something that the driver was not given yet."""
+        """Whether there are entries or a truncation that the driver has not been given yet."""
         return self._truncated is not None or self.handed < self.last.index
 
     # changes
@@ -146,8 +150,8 @@ class RaftLog:
         last_index, last_term = self.last
         for entry in entries:
             term, index, kind, payload = entry
-            assert index == last_index + 1, f"entry {index} behind {last_index}"
-            assert term >= last_term, f"term {term} behind {last_term}"
+            assert index == last_index + 1, f"entry {index} cannot follow {last_index}"
+            assert term >= last_term, f"term {term} cannot follow {last_term}"
             if term != last_term:
                 self._runs.append((index, term))
             if kind == CONFIGURATION:
@@ -159,15 +163,15 @@ class RaftLog:
         self.last = Point(last_index, last_term)
 
     def truncate(self, index: int) -> None:
-        """Void the entries from ``index`` on."""
+        """Discard the entries from ``index`` on. They must not be committed."""
         assert self.committed < index <= self.last.index, f"truncation from {index}, committed {self.committed}"
         if index <= self.handed:
             self._truncated = index if self._truncated is None else min(index, self._truncated)
             self.handed = index - 1
         self._forget_durable(index - 1)
-        kept = max(0, index - self._cached_from)
-        self._cached_size -= size_of(self._cached[kept:])
-        del self._cached[kept:]
+        keep_count = max(0, index - self._cached_from)
+        self._cached_size -= size_of(self._cached[keep_count:])
+        del self._cached[keep_count:]
         self._cached_from = min(self._cached_from, index)
         while self._runs[-1][0] >= index:
             self._runs.pop()
@@ -177,12 +181,12 @@ class RaftLog:
         self.last = Point(index - 1, self._runs[-1][1])
 
     def _forget_durable(self, index: int) -> None:
-        """A sync that is reported later is one of what stood there before, and vouches for nothing behind ``index``."""
+        """Cap the durable index at ``index``, also for syncs in flight: beyond it, they cover replaced entries."""
         self.durable = min(self.durable, index)
         self._outstanding = deque((number, min(last, index)) for number, last in self._outstanding)
 
     def commit(self, index: int) -> bool:
-        """Whether that is news."""
+        """Raise the commit index to ``index``, and return whether it advanced."""
         assert index <= self.last.index, f"commit {index} of {self.last.index}"
         if index <= self.committed:
             return False
@@ -190,7 +194,7 @@ class RaftLog:
         return True
 
     def install(self, point: Point, configuration: Configuration) -> None:
-        """A snapshot stands for everything: the log begins behind it."""
+        """Replace the whole log with a snapshot from the leader; the log then starts after ``point``."""
         assert point.index > self.committed
         self._forget_durable(0)
         self._truncated = None
@@ -198,28 +202,31 @@ class RaftLog:
         self.durable = 0  # until its sync is reported
 
     def compact(self, index: int) -> None:
-        """A snapshot of this node's own, up to ``index``, is on the medium: what is before needs no place."""
+        """Drop the entries up to ``index``, which a local snapshot now covers."""
         assert self.start.index <= index <= self.applied, f"compaction at {index}, applied {self.applied}"
         term = self.term(index)
         assert term is not None
-        kept = bisect_right(self._runs, index, key=lambda run: run[0])
-        self._runs[:kept] = [(index, term)]
+        first_run = bisect_right(self._runs, index, key=lambda run: run[0])
+        self._runs[:first_run] = [(index, term)]
         configuration = self.configuration_at(index)
-        self._configurations = [(index, configuration), *(made for made in self._configurations if made[0] > index)]
+        self._configurations = [
+            (index, configuration),
+            *(change for change in self._configurations if change[0] > index),
+        ]
         self._take_latest()
         self.start = Point(index, term)
         if index >= self._cached_from:
             self._drop_cached(index + 1 - self._cached_from)
 
     def trim(self) -> None:
-        """Keep in memory what is not applied and synced, and of the rest as much as the bounds allow."""
-        most = self._tunables.cache_entries_max
-        # With some slack, as taking away the first of a list moves all the others.
-        if len(self._cached) <= 2 * most and self._cached_size <= 2 * self._tunables.cache_size_bytes_max:
+        """Evict the oldest cached entries down to the cache limits, but only those that are applied and synced."""
+        count_max = self._tunables.cache_entries_max
+        # Allow twice the limits first, because deleting from the front of a list moves all other items.
+        if len(self._cached) <= 2 * count_max and self._cached_size <= 2 * self._tunables.cache_size_bytes_max:
             return
         allowed = min(self.applied, self.durable) + 1 - self._cached_from
         count, size = 0, self._cached_size
-        while count < allowed and (len(self._cached) - count > most or size > self._tunables.cache_size_bytes_max):
+        while count < allowed and (len(self._cached) - count > count_max or size > self._tunables.cache_size_bytes_max):
             size -= len(self._cached[count].payload)
             count += 1
         self._drop_cached(count)
@@ -229,10 +236,10 @@ class RaftLog:
         del self._cached[:count]
         self._cached_from += count
 
-    # what the driver does
+    # the interface to the driver
 
     def hand_out(self, number: int) -> tuple[int | None, list[LogEntry]]:
-        """What is to be written with this Ready: from which index on to truncate, and the new entries."""
+        """Return what the Ready ``number`` must write: the index to truncate from (or None), and the new entries."""
         truncated, entries = self._truncated, self._cached[self.handed + 1 - self._cached_from :]
         self._truncated = None
         self.handed = self.last.index
@@ -240,16 +247,16 @@ class RaftLog:
         return truncated, entries
 
     def persisted(self, number: int) -> None:
-        """All Readys up to this one are on the medium."""
+        """Record that all Readys up to ``number`` are on disk, and advance ``durable``."""
         while self._outstanding and self._outstanding[0][0] <= number:
             self.durable = max(self.durable, self._outstanding.popleft()[1])
 
     def next_committed(self) -> list[LogEntry]:
-        """The next entries to apply; they count as applied from now on."""
+        """Return the next batch of committed entries, and count them as applied."""
         if self.applied >= self.committed:
             return []
         tunables = self._tunables
         size_max, count_max = tunables.committed_size_bytes_max, tunables.committed_entries_max
-        found = self.slice(self.applied + 1, self.committed, size_max, count_max)
-        self.applied = found[-1].index
-        return found
+        entries = self.slice(self.applied + 1, self.committed, size_max, count_max)
+        self.applied = entries[-1].index
+        return entries

@@ -1,8 +1,8 @@
-"""What the replicas of a group say to one another, and the entries of their log. Pure.
+"""The Raft message types and log entries, with their serialization. Pure.
 
-A message names neither its group nor its sender nor its receiver: the driver's frame does. Every message has a *term*.
-``to_wire`` gives a list for msgpack; :func:`message_from_wire` refuses with ``ValueError`` whatever ``to_wire`` of a
-working replica cannot have made.
+A message does not name its group, sender or receiver; the driver's frame does. Every message has a ``term``.
+``to_wire`` returns a list for msgpack, and :func:`message_from_wire` raises ``ValueError`` for anything that a correct
+replica cannot have sent.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from gostore.consensus.tunables import APPEND_ENTRIES_MAX, CHUNK_SIZE_BYTES_MAX
 from gostore.core.record import record
 
 COMMAND: Final = 0
-"""Kind of an entry: a command of the state machine."""
+"""Log entry kind: a command for the state machine."""
 CONFIGURATION: Final = 1
-"""Kind of an entry: a packed :class:`Configuration`."""
+"""Log entry kind: a membership change, whose payload is a serialized :class:`Configuration`."""
 NOOP: Final = 2
-"""Kind of an entry: a leader's first one. With it, everything before is committed (Raft, 5.4.2 and 8)."""
+"""Log entry kind: a new leader's empty first entry. Committing it commits all earlier ones (Raft, 5.4.2 and 8)."""
 
 _payload = itemgetter(3)
 
@@ -28,6 +28,8 @@ NUMBER_MAX: Final = (1 << 63) - 1
 
 
 class LogEntry(NamedTuple):
+    """One entry of a Raft log. ``kind`` is ``COMMAND``, ``CONFIGURATION`` or ``NOOP``."""
+
     term: int
     index: int  # type: ignore[assignment]  # tuple.index is not missed here
     kind: int
@@ -35,14 +37,14 @@ class LogEntry(NamedTuple):
 
 
 class Point(NamedTuple):
-    """A place in a log: the entry with this index has this term. Two logs that share a point are equal up to it."""
+    """The index and term of a log entry. Two logs that contain the same point are identical up to it."""
 
     index: int  # type: ignore[assignment]
     term: int
 
 
 ORIGIN: Final = Point(0, 0)
-"""Before the first entry of any log."""
+"""The point before the first entry of every log."""
 
 
 def _number(value: Any) -> int:
@@ -70,10 +72,11 @@ def _bytes(value: Any, size_max: int | None = None) -> bytes:
 
 @record
 class Vote:
-    """May I lead in this term? ``last``: the candidate's last entry.
+    """A candidate's request for a vote in ``term`` (Raft's RequestVote). ``last`` is the point of its last entry.
 
-    ``pre``: no term changes yet; the sender only asks whether it would win (Ongaro: "Consensus: Bridging Theory and
-    Practice", 2014, section 9.6). ``transfer``: the leader itself asked for this election, so it needs no protection.
+    ``pre`` marks a pre-vote: the sender only asks whether it would win, and no term changes (Ongaro: "Consensus:
+    Bridging Theory and Practice", 2014, section 9.6). ``transfer`` means that the current leader requested this
+    election, so voters do not refuse it to protect that leader.
     """
 
     TAG: ClassVar[int] = 1
@@ -92,7 +95,7 @@ class Vote:
 
 @record
 class VoteReply:
-    """``term``: the one that was asked about when granted, the voter's own when not."""
+    """The reply to a :class:`Vote`. ``term`` is the requested term if granted, otherwise the voter's own term."""
 
     TAG: ClassVar[int] = 2
     term: int
@@ -109,7 +112,10 @@ class VoteReply:
 
 @record
 class Append:
-    """``entries`` follow ``previous``, without a gap. ``commit``: the leader's commit index."""
+    """A leader's request to append ``entries`` directly after the point ``previous`` (Raft's AppendEntries).
+
+    ``commit`` is the leader's commit index.
+    """
 
     TAG: ClassVar[int] = 3
     term: int
@@ -126,25 +132,27 @@ class Append:
         point = _point(previous)
         if not isinstance(entries, list) or len(entries) > APPEND_ENTRIES_MAX:
             raise ValueError(f"not a list of at most {APPEND_ENTRIES_MAX} entries")
-        found, before = [], point.term
+        parsed, previous_term = [], point.term
         _number(term)
-        for index, (own, kind, payload) in enumerate(entries, point.index + 1):
-            if type(own) is not int or not before <= own <= term or own == 0:
-                raise ValueError(f"entry {index} of term {own!r:.50} after term {before}, sent in term {term}")
-            before = own
+        for index, (entry_term, kind, payload) in enumerate(entries, point.index + 1):
+            if type(entry_term) is not int or not previous_term <= entry_term <= term or entry_term == 0:
+                raise ValueError(
+                    f"entry {index} of term {entry_term!r:.50} after term {previous_term}, sent in term {term}"
+                )
+            previous_term = entry_term
             if type(kind) is not int or not 0 <= kind <= NUMBER_MAX or type(payload) is not bytes:
                 raise ValueError(f"entry {index} is of kind {kind!r:.50} and holds {payload!r:.50}")
             if kind == CONFIGURATION and not Configuration.unpack(payload).voters:
                 raise ValueError(f"entry {index} is a configuration without voters")
-            found.append(LogEntry(own, index, kind, payload))
-        if before > term:
-            raise ValueError(f"it follows term {before} and is sent in term {term}")
-        return cls(term, point, tuple(found), _number(commit))
+            parsed.append(LogEntry(entry_term, index, kind, payload))
+        if previous_term > term:
+            raise ValueError(f"it follows term {previous_term} and is sent in term {term}")
+        return cls(term, point, tuple(parsed), _number(commit))
 
 
 @record
 class AppendReply:
-    """The log here is the leader's up to ``match``, on the medium."""
+    """A follower's acknowledgement that its log matches the leader's up to the index ``match``, and is on disk."""
 
     TAG: ClassVar[int] = 4
     term: int
@@ -160,9 +168,10 @@ class AppendReply:
 
 @record
 class AppendReject:
-    """What was sent behind ``rejected`` does not fit: that point is not in this log.
+    """A follower's rejection of an :class:`Append` whose previous point, at index ``rejected``, is not in its log.
 
-    ``hint``: the last place here that may be in the leader's log, as its term is not above that of the rejected point.
+    ``hint`` is the follower's last point that may match the leader's log, because its term does not exceed that of the
+    rejected point.
     """
 
     TAG: ClassVar[int] = 5
@@ -180,10 +189,11 @@ class AppendReject:
 
 @record
 class Heartbeat:
-    """I still lead. ``commit``: what is committed of what the receiver is known to hold.
+    """A leader's periodic message that asserts its leadership and carries the commit index.
 
-    ``round``: counts up in a term; an answer to one proves that the receiver followed no newer leader then. 0: no
-    answer is wanted. ``quiet``: there is nothing to do; stop your timer if you hold and know all of it.
+    ``commit`` is capped at the last entry that the receiver is known to have. ``round`` increases within a term; a
+    reply to it proves that the receiver followed no newer leader at that time. Round 0 requests no reply. ``quiet``
+    means that the group is idle: the receiver stops its election timer if it has all entries and they are committed.
     """
 
     TAG: ClassVar[int] = 6
@@ -202,7 +212,7 @@ class Heartbeat:
 
 @record
 class HeartbeatReply:
-    """``quiet``: the timer here has been stopped."""
+    """A follower's reply to a :class:`Heartbeat`. ``quiet`` means that it has stopped its election timer."""
 
     TAG: ClassVar[int] = 7
     term: int
@@ -219,10 +229,11 @@ class HeartbeatReply:
 
 @record
 class Chunk:
-    """Part ``number`` (from 0) of snapshot ``snapshot`` (a number of the leader's own in its term).
+    """One part of a snapshot that a leader sends to a follower (Raft's InstallSnapshot).
 
-    The snapshot is the state after the entry ``point``, with the configuration in force there. The last chunk is
-    ``done`` and has no data.
+    ``snapshot`` identifies the transfer within the leader's term, and ``number`` counts its chunks from 0. The snapshot
+    holds the state after the entry ``point``, where ``configuration`` is in effect. The last chunk has ``done`` set and
+    no data.
     """
 
     TAG: ClassVar[int] = 8
@@ -244,18 +255,20 @@ class Chunk:
     def from_fields(
         cls, term: Any, snapshot: Any, point: Any, configuration: Any, number: Any, data: Any, done: Any
     ) -> Chunk:
-        found, at = Configuration.from_wire(configuration), _point(point)
-        if not found.voters or at.index == 0 or not 0 < at.term <= _number(term):
-            raise ValueError(f"not the point of a snapshot, or without voters: {at}, term {term}, {found}")
+        members, snapshot_point = Configuration.from_wire(configuration), _point(point)
+        if not members.voters or snapshot_point.index == 0 or not 0 < snapshot_point.term <= _number(term):
+            raise ValueError(
+                f"not the point of a snapshot, or without voters: {snapshot_point}, term {term}, {members}"
+            )
         if _flag(done) and data != b"":
             raise ValueError("the end of a snapshot with data")
-        piece = _bytes(data, CHUNK_SIZE_BYTES_MAX)
-        return cls(term, _number(snapshot), at, found, _number(number), piece, done)
+        fragment = _bytes(data, CHUNK_SIZE_BYTES_MAX)
+        return cls(term, _number(snapshot), snapshot_point, members, _number(number), fragment, done)
 
 
 @record
 class ChunkReply:
-    """All chunks below ``wanted`` are on the medium; 0: begin (again)."""
+    """A follower's acknowledgement that all snapshot chunks before ``wanted`` are on disk. 0 requests a restart."""
 
     TAG: ClassVar[int] = 9
     term: int
@@ -272,7 +285,10 @@ class ChunkReply:
 
 @record
 class TimeoutNow:
-    """You have everything: stand at once (Ongaro 2014, section 3.10)."""
+    """A leader's request that an up-to-date follower start an election at once, to transfer leadership.
+
+    See Ongaro 2014, section 3.10.
+    """
 
     TAG: ClassVar[int] = 10
     term: int
@@ -287,7 +303,7 @@ class TimeoutNow:
 
 @record
 class ReadRequest:
-    """A follower asks for a read index. ``number``: of its own, never used again by any of its lives."""
+    """A follower's request for a read index. ``number`` identifies it and is not reused, even after a restart."""
 
     TAG: ClassVar[int] = 11
     term: int
@@ -303,7 +319,10 @@ class ReadRequest:
 
 @record
 class ReadReply:
-    """``index``: apply that much and read; None: not from me, ask again."""
+    """The reply to a :class:`ReadRequest`: the follower may read once it has applied the log up to ``index``.
+
+    ``index`` is None if the sender cannot confirm the read; the read must then be retried.
+    """
 
     TAG: ClassVar[int] = 12
     term: int
@@ -320,7 +339,7 @@ class ReadReply:
 
 @record
 class Stale:
-    """You speak in an old term; this is mine."""
+    """The reply to a leader's message from an outdated term. It carries the sender's newer term."""
 
     TAG: ClassVar[int] = 13
     term: int
@@ -344,13 +363,13 @@ MESSAGES: Final[tuple[type[Message], ...]] = (
 )  # fmt: skip
 
 OF_LEADERS: Final = (Append, Heartbeat, Chunk, TimeoutNow)
-"""Messages that only the leader of their term sends."""
+"""The message types that only the leader of a term sends."""
 
 _BY_TAG: Final = {kind.TAG: kind for kind in MESSAGES}
 
 
 def message_from_wire(wire: Any) -> Message:
-    """Raises ``ValueError`` on anything that ``to_wire`` of a working replica did not make."""
+    """Build a message from the output of its ``to_wire``. Raises ``ValueError`` for any invalid input."""
     kind: Any = _BY_TAG.get(wire[0]) if type(wire) is list and wire and type(wire[0]) is int else None
     if kind is None:
         raise ValueError(f"not a message of the protocol: {wire!r:.100}")
@@ -364,5 +383,5 @@ def message_from_wire(wire: Any) -> Message:
 
 
 def size_of(entries: Iterable[LogEntry]) -> int:
-    """Their payloads, in bytes."""
+    """Return the total size of the entries' payloads, in bytes."""
     return sum(map(len, map(_payload, entries)))

@@ -1,4 +1,4 @@
-"""What the core has for its driver, collected until it asks; and what of it is on the medium. Pure."""
+"""The Raft core's pending output, which is collected into a :class:`Ready` when the driver asks for it. Pure."""
 
 from __future__ import annotations
 
@@ -11,24 +11,30 @@ from gostore.consensus.reads import ReadIndexQueue
 from gostore.consensus.ready import HardState, Ready, Status
 
 COMMIT_HINT_ENTRIES: Final = 1024
-"""The commit index is written with a term or a vote, and whenever it is so much ahead of the written one."""
+"""The commit index is persisted whenever it is this many entries ahead of the stored one.
+
+It is also persisted with every change of term or vote.
+"""
 
 
 NOTHING: Final[Sequence[LogEntry]] = ()
 
 
 class Outbox:
-    """``messages`` may go at once, ``messages_synced`` when all that was handed out with and before them is written."""
+    """Buffers a Raft core's messages and snapshot chunks, builds each :class:`Ready`, and tracks which are synced.
+
+    ``messages`` may be sent at once. ``messages_synced`` must wait until their Ready and all earlier ones are on disk.
+    """
 
     def __init__(self, hard: HardState, status: Status) -> None:
         self.messages: list[tuple[str, Message]] = []
         self.messages_synced: list[tuple[str, Message]] = []
         self.chunks: list[Chunk] = []
         self._number = 0
-        self._written = 0  # the last Ready with something to write
+        self._written = 0  # number of the last Ready that had something to write
         self._synced = 0
         self._hard = hard
-        self._hard_number = 0  # the Ready with it
+        self._hard_number = 0  # number of the Ready that carried the hard state
         self._known = (status.role, status.term, status.leader, hard.vote)
 
     def send(self, to: str, message: Message) -> None:
@@ -40,13 +46,13 @@ class Outbox:
     def ready(
         self, log: RaftLog, role: str, term: int, leader: str | None, vote: str | None, reads: ReadIndexQueue
     ) -> Ready | None:
-        """Everything that there is, and the next committed entries; None: nothing."""
+        """Return all pending output and the next committed entries as a :class:`Ready`, or None if there is none."""
         known, hard = (role, term, leader, vote), self._hard
         changed = known != self._known
-        hardens = changed and (term, vote) != (hard.term, hard.vote)
-        hardens = hardens or log.committed >= hard.commit + COMMIT_HINT_ENTRIES
-        writes = hardens or self.chunks or log.unwritten
-        # Asked after everything that happens. Most often there are only messages, or there is nothing.
+        save_hard_state = changed and (term, vote) != (hard.term, hard.vote)
+        save_hard_state = save_hard_state or log.committed >= hard.commit + COMMIT_HINT_ENTRIES
+        writes = save_hard_state or self.chunks or log.unwritten
+        # Fast path: this is called after every input, and usually there are only messages or nothing at all.
         if not (writes or changed or log.applied < log.committed or reads.answerable(log.applied)):
             return self._only_messages() if self.messages or self.messages_synced else None
         committed = log.next_committed()
@@ -55,9 +61,9 @@ class Outbox:
         self._known = known
         self._number += 1
         to_write, truncate_from, entries = None, None, NOTHING
-        if hardens:
-            # It is written before what this Ready truncates, appends and installs, and may be all that a crash leaves:
-            # so it speaks of what is there already.
+        if save_hard_state:
+            # The hard state is written before this Ready's truncation, entries and snapshot, and may be all that
+            # survives a crash. Its commit index may therefore cover only entries that were written earlier.
             installs = any(chunk.done for chunk in self.chunks)
             to_write = HardState(term, vote, hard.commit if installs else min(log.committed, log.handed))
             self._hard, self._hard_number = to_write, self._number
@@ -80,7 +86,7 @@ class Outbox:
         return Ready(number, now, None, [], None, NOTHING, [], (), later, None, self._written > self._synced, True)
 
     def persisted(self, number: int) -> bool:
-        """Whether that is news."""
+        """Record that all Readys up to ``number`` are synced. Return False if that was already known."""
         assert number <= self._number, f"{number} of {self._number}"
         if number <= self._synced:
             return False
@@ -88,5 +94,5 @@ class Outbox:
         return True
 
     def holds(self, term: int, vote: str) -> bool:
-        """Whether this vote is on the medium."""
+        """Return whether the hard state with this term and vote is on disk."""
         return (self._hard.term, self._hard.vote) == (term, vote) and self._synced >= self._hard_number

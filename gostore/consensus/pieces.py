@@ -1,4 +1,4 @@
-"""A snapshot as it travels and as it lies in the log: pieces of any size in fragments of a bounded one. Pure."""
+"""Framing for snapshots in messages and in the log: byte strings of any size become size-bounded fragments. Pure."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import Final
 from gostore.core.errors import Corrupt
 
 FRAGMENT_SIZE_BYTES_MAX: Final = 256 * 1024
-"""Of one fragment, unless the settings leave less room."""
+"""Default maximum size of a snapshot fragment. The message size settings may lower it."""
 
 _LENGTH: Final = struct.Struct("<I")
 
 
 def fragments(pieces: Iterable[bytes], size_bytes_max: int = FRAGMENT_SIZE_BYTES_MAX) -> Iterator[bytes]:
-    """The pieces, each behind its length, cut where a fragment is full."""
+    """Prefix each byte string with its length, and split the stream into fragments of at most ``size_bytes_max``."""
     buffer = bytearray()
     for piece in pieces:
         buffer += _LENGTH.pack(len(piece))
@@ -28,14 +28,14 @@ def fragments(pieces: Iterable[bytes], size_bytes_max: int = FRAGMENT_SIZE_BYTES
 
 
 def pieces_of(found: Iterable[bytes]) -> list[bytes]:
-    """What :func:`fragments` was given. Raises ``Corrupt`` when it does not come out even."""
+    """Reassemble the byte strings that were passed to :func:`fragments`. Raises ``Corrupt`` if one is truncated."""
     stream = memoryview(b"".join(found))
-    pieces, place = [], 0
-    while place < len(stream):
-        end = place + _LENGTH.size
-        size = _LENGTH.unpack_from(stream, place)[0] if end <= len(stream) else len(stream)
+    pieces, offset = [], 0
+    while offset < len(stream):
+        end = offset + _LENGTH.size
+        size = _LENGTH.unpack_from(stream, offset)[0] if end <= len(stream) else len(stream)
         if end + size > len(stream):
-            raise Corrupt(f"a snapshot of {len(stream)} bytes ends within its piece at {place}")
+            raise Corrupt(f"a snapshot of {len(stream)} bytes ends within its piece at {offset}")
         pieces.append(bytes(stream[end : end + size]))
-        place = end + size
+        offset = end + size
     return pieces

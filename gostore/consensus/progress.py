@@ -1,10 +1,10 @@
-"""What a leader knows of one follower, and how it sends to it. Pure.
+"""A Raft leader's replication state and flow control for one follower. Pure.
 
-``PROBE``      it is not known where the logs meet: one append at a time, until one is accepted
-``REPLICATE``  they meet: appends follow each other without waiting (``next`` is optimistic), within a window
-``SNAPSHOT``   it needs what is not in the log any more: one chunk at a time
+``PROBE``      the last matching entry is unknown: send one append at a time until one is accepted
+``REPLICATE``  the logs match: pipeline appends within a window, advancing ``next`` optimistically
+``SNAPSHOT``   the follower needs entries that were compacted: send a snapshot, one chunk at a time
 
-(The states are those of etcd's raft, tracker/progress.go.)
+These are the states of etcd's raft, tracker/progress.go.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ SNAPSHOT: Final = "snapshot"
 
 
 class Transfer:
-    """A snapshot on its way. ``data``: chunk ``number``, kept until it is acknowledged; None behind the last one."""
+    """A snapshot transfer to one follower.
+
+    ``data`` is the chunk ``number``, kept until it is acknowledged. It is None after the last chunk.
+    """
 
     __slots__ = ("data", "identity", "number", "sent_s", "snapshot")
 
@@ -40,12 +43,15 @@ class Transfer:
 
 
 class Progress:
-    """``match``: the follower has acknowledged so much. ``next``: the next index to send. ``told``: the commit index
-    that it was last sent. ``heard_s``: when it last said anything. ``round``: the latest heartbeat that it answered.
+    """A leader's record of how far one follower has replicated the log.
 
-    ``sent_s``: when the oldest append without an answer went; ``snapshot_s``: when a snapshot was last asked for.
-    ``owed``: the end of the log when it was last found where the logs meet. ``leaving``: it is no member any more, and
-    is sent its dismissal only, until ``leave_s`` at most.
+    * ``match``: the last index that the follower has acknowledged. ``next``: the next index to send.
+    * ``told``: the commit index last sent to it. ``round``: the latest heartbeat round that it replied to.
+    * ``heard_s``: when its last message arrived. ``sent_s``: when the oldest unacknowledged append was sent.
+    * ``snapshot_s``: when a snapshot for it was last requested from storage.
+    * ``owed``: the leader's last index when the follower last entered ``REPLICATE``.
+    * ``leaving``: it was removed from the group, and is sent entries only so that it learns of this, until ``leave_s``
+      at the latest.
     """
 
     __slots__ = (
@@ -67,22 +73,22 @@ class Progress:
         self.leaving = False
         self.leave_s = math.inf
         self.transfer: Transfer | None = None
-        self._inflight: deque[tuple[int, int]] = deque()  # (last index, bytes) of appends that are not answered
+        self._inflight: deque[tuple[int, int]] = deque()  # (last index, bytes) of each unacknowledged append
         self._inflight_size = 0
         self._sent_round = 0
 
     def statistics(self) -> dict[str, Any]:
-        """``state``, ``match``, ``next``; of a snapshot on its way also the ``chunk`` that is not acknowledged."""
-        found = {"state": self.state, "match": self.match, "next": self.next}
-        return found if self.transfer is None else {**found, "chunk": self.transfer.number}
+        """Return ``state``, ``match`` and ``next``, and during a snapshot transfer the unacknowledged ``chunk``."""
+        values = {"state": self.state, "match": self.match, "next": self.next}
+        return values if self.transfer is None else {**values, "chunk": self.transfer.number}
 
     def lacks(self, last: int) -> bool:
-        """Whether there may be something to send to it, if the log ends at ``last``."""
+        """Return whether there may be something to send to the follower, given that the log ends at index ``last``."""
         return self.next <= last or self.transfer is not None or self.leaving
 
     @property
     def up_to_date(self) -> bool:
-        """Whether it has all that was written while it was away. While there are writes, some are always on the way."""
+        """Whether the follower has all entries written while it was down. Newer entries may still be in flight."""
         return self.state == REPLICATE and self.match >= self.owed and not self.leaving
 
     def may_send(self, tunables: RaftTunables) -> bool:
@@ -95,7 +101,7 @@ class Progress:
         )
 
     def sent(self, last: int, size: int, number: int, now_s: float) -> None:
-        """An append up to index ``last`` is on its way, behind the heartbeat ``number``."""
+        """Record that an append of ``size`` bytes up to index ``last`` was sent after heartbeat round ``number``."""
         if not self._inflight:
             self.sent_s = now_s
         self._inflight.append((last, size))
@@ -105,7 +111,7 @@ class Progress:
             self.next = last + 1
 
     def accepted(self, match: int, now_s: float) -> bool:
-        """It holds everything up to ``match``. Returns whether that is news."""
+        """Record that the follower has all entries up to ``match``. Return whether its match index advanced."""
         while self._inflight and self._inflight[0][0] <= match:
             self._inflight_size -= self._inflight.popleft()[1]
             self.sent_s = now_s
@@ -121,17 +127,17 @@ class Progress:
         return self.transfer is not None and match >= self.transfer.snapshot.point.index
 
     def rejected(self, index: int, next_index: int) -> None:
-        """What was sent behind ``index`` did not fit; try from ``next_index``. An old answer changes nothing."""
+        """Handle a rejected append after ``index`` by probing from ``next_index``. Ignore stale rejections."""
         if self.state == SNAPSHOT or index <= self.match or (self.state == PROBE and index != self.next - 1):
             return
         self._enter(PROBE, max(self.match + 1, min(next_index, index)))
 
     def probe_lost(self, number: int) -> bool:
-        """It answers a heartbeat that was sent behind the probe, and not the probe: then it will not, most likely."""
+        """Return whether the probe was probably lost: the follower replied to the later heartbeat round ``number``."""
         return self.state == PROBE and bool(self._inflight) and number > self._sent_round
 
     def overdue(self, now_s: float, tunables: RaftTunables) -> bool:
-        """The oldest append without an answer is to be given up."""
+        """Return whether the oldest unacknowledged append has timed out and should be resent."""
         return bool(self._inflight) and now_s >= self.sent_s + tunables.retry_s
 
     def probe_again(self) -> None:

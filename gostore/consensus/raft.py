@@ -1,28 +1,30 @@
-"""Raft: the replicas of one group agree on one log, as long as a majority lives. Pure.
+"""The Raft core: the replicas of a group agree on one log as long as a majority is alive. Pure.
 
 Theory of operation
 ===================
-Ongaro, Ousterhout: "In Search of an Understandable Consensus Algorithm" (USENIX ATC 2014), and Ongaro's thesis
-"Consensus: Bridging Theory and Practice" (2014). The shape of the core is that of etcd's raft: inputs change the state
-and note what is to be done; :meth:`Raft.ready` hands the work out; nothing is awaited.
+The algorithm is from Ongaro, Ousterhout: "In Search of an Understandable Consensus Algorithm" (USENIX ATC 2014), and
+Ongaro's thesis "Consensus: Bridging Theory and Practice" (2014). The design follows etcd's raft: inputs change the
+state and record the work to be done, :meth:`Raft.ready` returns that work, and nothing is awaited.
 
-*Terms and votes* are here, and all that a follower does; :mod:`.leader` has the leader's part. A replica that receives
-nothing for its time-out first asks whether it would win (*pre-vote*, thesis 9.6), and only then raises its term.
-A replica that was cut off therefore does not depose a leader when it returns. A replica that received a message of the
-leader within an election time-out grants no vote (*stickiness*, thesis 4.2.3), unless the leader itself asks for it or
-has transferred its leadership.
+*Terms and votes.* This module implements elections and the follower; :mod:`gostore.consensus.leader` implements the
+leader. A replica whose election timer expires first asks whether it would win (*pre-vote*, thesis 9.6), and only then
+increments its term. A partitioned replica therefore does not depose the leader when it returns. A replica that has
+heard from the leader within an election timeout grants no vote (*stickiness*, thesis 4.2.3), unless the leader itself
+requests it or has transferred its leadership.
 
-*The log of a follower* (5.3). Entries that do not fit are rejected with a hint, with which the leader goes back by
-whole terms. Entries that contradict a committed one can only come from a bug or a lost disk: they raise ``Corrupt``.
+*The follower's log* (5.3). Entries that do not match are rejected with a hint that lets the leader skip back whole
+terms. Entries that contradict a committed one can only come from a bug or a lost disk, and raise ``Corrupt``.
 
-*A snapshot* (7) is sent in chunks, one at a time. The last chunk replaces the log by the snapshot.
+*A snapshot* (7) is sent in chunks, one at a time. The last chunk replaces the log with the snapshot.
 
-*Persist before send*: see :class:`.ready.Ready`. A candidate counts its own vote, and a leader its own log, after the
-driver has reported that they are synced.
+*Persist before send*: see :class:`gostore.consensus.ready.Ready`. A candidate counts its own vote, and a leader its own
+log, only after the driver has reported that they are synced.
 
-*Membership*: see :mod:`.configuration`. *Going quiet*: see :mod:`.leader`. A quiet follower keeps its leader and has no
-timer. Any message of the leader starts the timer again, and so do :meth:`Raft.wake` and a vote request of another
-member, which is refused once.
+*Membership*: see :mod:`gostore.consensus.configuration`.
+
+*Quiescence*: see :mod:`gostore.consensus.leader`. A quiescent follower keeps its leader and has no timer. Any message
+from the leader restarts the timer. So do :meth:`Raft.wake` and a vote request from another member, which is refused
+once.
 """
 
 from __future__ import annotations
@@ -72,10 +74,11 @@ from gostore.core.ports import Rng
 
 
 class Raft:
-    """One replica of one group. ``now_s``: any monotonic time in seconds, the same for all calls of a node.
+    """The Raft protocol state machine of one replica. It takes messages and the time as inputs, and does no I/O.
 
-    After any call there may be work: call :meth:`ready` until it returns None. Call :meth:`timeout` at
-    :attr:`deadline_s`, which may have changed too.
+    ``now_s`` is any monotonic time in seconds, from the same clock for all calls on a node. Any call may produce work,
+    so call :meth:`ready` afterwards until it returns None. Call :meth:`timeout` at :attr:`deadline_s`, which any call
+    may change.
     """
 
     def __init__(
@@ -94,16 +97,16 @@ class Raft:
         self._votes: dict[str, bool] = {}
         self._leading: Leadership | None = None
         self._contact_s = -math.inf
-        self._told = (0, 0)  # (term, index): how far the leader's log reaches, as far as is known
-        self._contradicted_s = math.inf  # when the leader first named an entry that is missing here
+        self._told = (0, 0)  # (term, index): the known extent of the leader's log
+        self._contradicted_s = math.inf  # when the leader first claimed that this replica has an entry it lacks
         self._incoming: tuple[tuple[str, int, int], int] | None = None
-        """(Identity of a snapshot, number of the next chunk)."""
+        """The snapshot being received, as ((leader, term, snapshot number), next expected chunk), or None."""
         self.log.commit(min(max(restored.hard_state.commit, self.log.start.index), self.log.last.index))
         hard = HardState(self.term, self._vote, self.log.committed)
         self._out = Outbox(hard, self.status)
         self._send, self._send_synced = self._out.send, self._out.send_synced
         self._reads = ReadIndexQueue(tunables.reads_max, tunables.election_timeout_s, rng)
-        self._patience = 1.0  # a number of election time-outs
+        self._patience = 1.0  # the randomized election timeout, as a multiple of the configured one
         self._election_s = math.inf
         self._draw_patience()
         self._arm(now_s)
@@ -120,19 +123,19 @@ class Raft:
         return self.log.configuration
 
     def configuration_at(self, index: int) -> Configuration:
-        """The configuration after the entry ``index``, as a snapshot of that point must contain it."""
+        """Return the configuration in effect after the entry ``index``, which a snapshot at that index must contain."""
         return self.log.configuration_at(index)
 
     @property
     def deadline_s(self) -> float:
-        """When to call :meth:`timeout`; infinity means never."""
+        """The time at which the driver must call :meth:`timeout`; infinity means never."""
         if self._leading is not None:
-            return self._leading.deadline_s  # it asks no other replica for an index
+            return self._leading.deadline_s  # a leader has no read-index requests that could expire
         return min(self._election_s, self._reads.deadline_s) if self._reads.asked else self._election_s
 
     @property
     def election_s(self) -> float:
-        """When this replica starts an election, unless it receives a heartbeat; infinity means never."""
+        """The time at which this replica starts an election unless it hears from a leader; infinity means never."""
         return self._election_s if self._leading is None else math.inf
 
     @property
@@ -142,11 +145,11 @@ class Raft:
 
     @property
     def asleep(self) -> bool:
-        """Whether the group is quiet, as far as this replica knows."""
+        """Whether the group is quiescent (idle, with its timers stopped), as far as this replica knows."""
         return self.quiet if self._leading is None else self._leading.quiet
 
     def statistics(self) -> dict[str, Any]:
-        """For views: role, term, leader, positions, members; of a leader also what it knows of each follower."""
+        """Return the role, term, leader, log indices and members, and on a leader each follower's progress."""
         configuration, leading = self.configuration, self._leading
         return {
             "role": self.role,
@@ -169,70 +172,73 @@ class Raft:
     # requests
 
     def propose(self, payloads: Sequence[bytes], now_s: float) -> Point:
-        """Append commands, all or none; returns the point of the first one. The others follow it.
+        """Append commands to the log atomically, as consecutive entries, and return the point of the first one.
 
-        A command is committed when :meth:`ready` returns an entry with its index *and term* as committed. If the entry
-        with this index has another term, the command is lost. Raises ``NotOwner`` (``details["owner"]``: the leader, if
-        known), ``Unavailable`` (a transfer is under way, or too many entries are not committed) and ``TooLarge``, all
-        definite.
+        A command is committed when :meth:`ready` returns a committed entry with its index *and term*. If the entry at
+        that index has another term, the command is lost. Raises ``NotOwner`` (``details["owner"]`` is the leader, if
+        known), ``Unavailable`` (a leadership transfer is in progress, or too many entries are uncommitted) or
+        ``TooLarge``. All are definite.
         """
         assert payloads
         return self._lead().propose(payloads, now_s)
 
     def change(self, voters: Sequence[str], learners: Sequence[str], now_s: float) -> Point:
-        """Begin to change the members to these; returns the point of the first entry.
+        """Start changing the group's members to these, and return the point of the change's first entry.
 
         A new voter must be a learner that has caught up. The change is complete when a configuration without
         ``outgoing`` is committed. A leader that removes itself leads until then, and then transfers its leadership to
-        the follower with the longest log. Raises ``NotOwner``; ``Unavailable``: another change is not complete, the
-        leader is too new, or a learner has not caught up; ``BadRequest``: not a configuration. All are definite.
+        the follower with the longest log.
+
+        Raises ``NotOwner``, ``BadRequest`` (the configuration is invalid) or ``Unavailable`` (another change is in
+        progress, the leader has not committed an entry in its term, or a learner has not caught up). All are definite.
         """
         return self._lead().change(tuple(voters), tuple(learners), now_s)
 
     def caught_up(self, name: str) -> bool:
-        """Whether a learner may become a voter; false when this replica does not lead."""
+        """Return whether the learner ``name`` is close enough to become a voter. False unless this is the leader."""
         return self._leading is not None and self._leading.caught_up(name)
 
     def up_to_date(self, name: str) -> bool:
-        """Whether a follower has all that was written while it was away; false when this replica does not lead."""
+        """Return whether ``name`` has all entries written while it was down. False unless this is the leader."""
         return self._leading is not None and self._leading.up_to_date(name)
 
     def returned(self, name: str) -> None:
-        """A follower has started again: what was on its way to it is lost, and is sent again now, not later."""
+        """Handle a follower's restart: the appends in flight to it are lost, so resend them without waiting."""
         if self._leading is not None:
             self._leading.returned(name)
 
     def transfer(self, to: str | None, now_s: float) -> str:
-        """Transfer leadership to a voter (None: the one with the longest log); returns its name.
+        """Transfer leadership to the voter ``to`` (None: the one with the longest log), and return its name.
 
-        Proposals are refused until the successor has started its election, but at most for an election time-out. Raises
-        ``NotOwner``, ``Unavailable`` (a transfer is under way) and ``BadRequest`` (the node cannot lead); all definite.
+        Proposals are rejected until the successor has started its election, but for at most one election timeout.
+        Raises ``NotOwner``, ``Unavailable`` (a transfer is in progress) or ``BadRequest`` (``to`` is not another
+        voter). All are definite.
         """
         return self._lead().transfer(to, now_s)
 
     def read(self, context: int, now_s: float) -> None:
-        """Begin a linearizable read of this replica's state machine, at a leader or a follower.
+        """Start a linearizable read of this replica's state machine, on a leader or a follower.
 
-        A later :class:`ReadState` with this context says that the machine may be read now, or that the read failed. The
-        context must not be used again before that. Raises ``NotOwner`` if no leader is known and ``Unavailable`` if too
-        many reads wait; both definite.
+        A later :class:`ReadState` with this ``context`` reports that the state machine may be read, or that the read
+        failed. The context must not be reused before then. Raises ``NotOwner`` if no leader is known and
+        ``Unavailable`` if too many reads are waiting. Both are definite.
         """
         if self._reads.full:
-            taken = False
+            accepted = False
         elif self._leading is not None:
-            taken = self._leading.read((None, context), now_s)
+            accepted = self._leading.read((None, context), now_s)
         elif self.leader is not None:
-            taken = self._reads.add(context)
+            accepted = self._reads.add(context)
         else:
             raise NotOwner(f"{self.name} knows of no leader: try again later, or elsewhere", owner=None)
-        if not taken:
+        if not accepted:
             raise Unavailable(f"{self._tunables.reads_max} reads wait for their index: try again later")
 
     def campaign(self, now_s: float) -> bool:
-        """Start an election without waiting for a time-out. Returns False if this replica leads or has no vote.
+        """Start an election without waiting for a timeout. Return False if this replica is the leader or not a voter.
 
-        It is for the first node on the preference list when a group is new or has lost its leader. Replicas that still
-        receive messages of a leader refuse their votes.
+        The first node on the preference list calls this when a group is new or has lost its leader. Replicas that still
+        hear from a leader refuse their votes.
         """
         if self._leading is not None or not self.log.may_stand(self.name):
             return False
@@ -241,7 +247,7 @@ class Raft:
         return True
 
     def wake(self, now_s: float, *, leader_suspected: bool = False) -> None:
-        """Start the timers of a quiet replica. ``leader_suspected``: from now on, vote for other replicas."""
+        """Restart the timers of a quiescent replica. With ``leader_suspected``, also allow votes for others."""
         if self._leading is not None:
             self._leading.touch(now_s)
             return
@@ -254,11 +260,11 @@ class Raft:
             self._arm(now_s)
 
     def held_by_all(self, now_s: float) -> int:
-        """At the leader, the last entry that all reachable followers hold; elsewhere, the last entry of the log."""
+        """Return the last index that all responsive followers have; on a non-leader, the last index of its own log."""
         return self.log.last.index if self._leading is None else self._leading.held_by_all(now_s)
 
     def compact(self, index: int) -> None:
-        """Drop older entries: a snapshot of the state after the (applied) entry ``index`` is synced."""
+        """Drop the entries up to ``index``, which must be applied and covered by a snapshot."""
         self.log.compact(index)
 
     def _lead(self) -> Leadership:
@@ -270,7 +276,7 @@ class Raft:
     # work for the driver
 
     def ready(self, now_s: float) -> Ready | None:
-        """The pending work, or None. :class:`Ready` says what to do with it."""
+        """Return the pending work, or None. :class:`Ready` describes what the driver must do with it."""
         if self._leading is not None:
             self._leading.flush(now_s)
             if self._leading.confirmed:
@@ -281,9 +287,10 @@ class Raft:
         return self._out.ready(self.log, self.role, self.term, self.leader, self._vote, self._reads)
 
     def confirmed(self) -> tuple[ReadState, ...]:
-        """Reads that a leader can answer at once, as what they wait for is applied.
+        """Return the leader's confirmed reads whose read index is applied, so that they can be served at once.
 
-        A driver that does not ask for them gets them from :meth:`ready`. It must have done all work that it was given.
+        Calling this is optional, because :meth:`ready` returns these reads too. The driver must have completed all work
+        that it was given.
         """
         if self._leading is None or not self._leading.confirmed:
             return ()
@@ -291,7 +298,7 @@ class Raft:
         return self._reads.take(self.log.applied)
 
     def persisted(self, number: int, now_s: float) -> bool:
-        """All work up to the Ready ``number`` is synced. Returns whether there may be new work."""
+        """Record that all work up to the Ready ``number`` is synced. Return whether there may be new work."""
         if not self._out.persisted(number):
             return False
         self.log.persisted(number)
@@ -308,7 +315,7 @@ class Raft:
     # time
 
     def timeout(self, now_s: float) -> None:
-        """Do what is due. An early call has no effect."""
+        """Handle expired timers: elections, heartbeats and read requests. An early call has no effect."""
         self._reads.expire(now_s)
         if self._leading is not None:
             self._leading.timeout(now_s)
@@ -324,7 +331,7 @@ class Raft:
 
     def _arm(self, now_s: float) -> None:
         stands = self.log.may_stand(self.name) and not self.quiet
-        # The time-out changes with the speed of the machine.
+        # The timeout adapts to the load of the machine, so read it every time.
         self._election_s = now_s + self._tunables.election_timeout_s * self._patience if stands else math.inf
 
     # terms and elections
@@ -353,7 +360,7 @@ class Raft:
             self._follow(self.term, None, now_s)
 
     def _stand(self, now_s: float, *, transfer: bool = False) -> None:
-        """Start with a pre-vote, or with the election itself if the leader has transferred its leadership."""
+        """Start an election with a pre-vote, or skip the pre-vote if the leader is transferring its leadership."""
         self._reads.forget()
         self.leader, self.quiet, self._votes = None, False, {}
         if transfer:
@@ -366,7 +373,7 @@ class Raft:
         self._count(self.name, True, now_s)
 
     def _run(self, now_s: float, *, transfer: bool = False) -> None:
-        """Become a candidate. The replica's own vote counts when it is synced."""
+        """Become a candidate in the next term. The replica's own vote counts once it is synced."""
         self.term, self._vote = self.term + 1, self.name
         self.role, self._votes, self._incoming = CANDIDATE, {}, None
         self._draw_patience()
@@ -396,26 +403,26 @@ class Raft:
     # messages
 
     def receive(self, source: str, message: Message, now_s: float) -> bool:
-        """Process a message of another replica of this group, member or not. Returns whether there may be new work.
+        """Process a message from another replica, member or not. Return whether there may be new work.
 
-        Old, duplicate and reordered messages do no harm. Raises ``Corrupt``, with the log unchanged, for a message that
-        a correct group cannot produce: it shows two leaders in one term, contradicts a committed entry, or claims for
-        an election time-out that this replica has acknowledged entries that it lacks. A log was then lost or damaged,
-        and this replica must stop.
+        Stale, duplicate and reordered messages are harmless. Raises ``Corrupt``, with the log unchanged, for a message
+        that a correct group cannot produce: one that shows two leaders in a term, contradicts a committed entry, or
+        keeps claiming for an election timeout that this replica has acknowledged entries that it lacks. In that case a
+        log was lost or damaged, and this replica must stop.
         """
         if type(message) is Vote:
             self._on_vote(source, message, now_s)
             return True
         if type(message) is Stale and source not in self.log.configuration.members:
-            # A removed replica that has forgotten its log has terms of its own. It must not depose the leader.
+            # A removed replica increments its term when it erases its log. That must not depose the leader.
             if self._leading is not None:
                 self._leading.forget(source)
             return True
         if message.term > self.term:
             # A granted pre-vote has the term of the election that would follow.
             if not (isinstance(message, VoteReply) and message.pre and message.granted):
-                # This replica was a candidate for a term that has begun elsewhere, or led one that is over. Starting
-                # the next election at once saves a time-out. If there is a leader already, the others refuse.
+                # This replica was a pre-candidate for a term that has already begun, or the leader of one that is over.
+                # Starting the next election at once saves a timeout. If there is a leader already, the others refuse.
                 again = isinstance(message, VoteReply) and message.pre and self.role == PRECANDIDATE
                 again = again or (isinstance(message, Stale) and self.role == LEADER)
                 self._follow(message.term, None, now_s)
@@ -423,7 +430,7 @@ class Raft:
                     self._stand(now_s)
                     return True
         elif message.term < self.term:
-            # Tell a former leader of the new term. This also ends the election of a candidate that was alone.
+            # Notify a deposed leader of the new term. This also ends the election of an isolated candidate.
             if isinstance(message, Append | Heartbeat | Chunk):
                 self._send_synced(source, Stale(self.term))
             return True
@@ -497,7 +504,7 @@ class Raft:
             self._count(source, reply.granted, now_s)
 
     def _heard_leader(self, source: str, now_s: float) -> None:
-        """Note a message that only the leader of this term sends. Raises ``Corrupt`` if there are two leaders."""
+        """Record contact with this term's leader and restart the election timer. Raises ``Corrupt`` on two leaders."""
         if self.leader is not None and self.leader != source:
             raise Corrupt(f"{self.leader} and {source} both lead term {self.term}: a vote was lost")
         if self.role != FOLLOWER or self.leader is None:
@@ -519,20 +526,20 @@ class Raft:
             hint = log.last_not_above(previous)
             self._send_synced(source, AppendReject(self.term, previous.index, hint))
             return
-        for place, entry in enumerate(message.entries):
+        for offset, entry in enumerate(message.entries):
             if log.term(entry.index) != entry.term:
                 if entry.index <= log.last.index:
                     log.truncate(entry.index)
-                log.append(message.entries[place:])
+                log.append(message.entries[offset:])
                 break
         match = previous.index + len(message.entries)
         log.commit(min(message.commit, match))
         self._send_synced(source, AppendReply(self.term, match))
         if self._election_s == math.inf:
-            self._arm(now_s)  # the entries may have given it a vote
+            self._arm(now_s)  # the entries may have made this replica a voter
 
     def _check_committed(self, source: str, message: Append) -> None:
-        """Raises ``Corrupt`` if the message contradicts an entry that is committed here."""
+        """Raise ``Corrupt`` if the append contradicts an entry that this replica has committed."""
         committed, previous = self.log.committed, message.previous
         old = message.entries[: committed - previous.index]
         for index, term in (previous, *((entry.index, entry.term) for entry in old)):
@@ -559,9 +566,9 @@ class Raft:
             self._send_synced(source, HeartbeatReply(self.term, message.round, self.quiet))
 
     def _on_contradiction(self, source: str, commit: int, now_s: float) -> None:
-        """Raises ``Corrupt`` if the leader repeatedly names an acknowledged entry that this replica lacks.
+        """Raise ``Corrupt`` if the leader keeps claiming that this replica acknowledged an entry that it lacks.
 
-        A single message is no proof: it may be an old one to a replica that was removed and added again.
+        A single message proves nothing: it may be an old one, sent before this replica was removed and added again.
         """
         if now_s >= self._contradicted_s + self._tunables.election_timeout_s:
             raise Corrupt(
@@ -598,7 +605,7 @@ class Raft:
         if self.role == FOLLOWER and self.log.may_stand(self.name):
             self._stand(now_s, transfer=True)
 
-    # reads of a follower
+    # follower reads
 
     def _on_read_request(self, source: str, message: ReadRequest, now_s: float) -> None:
         self._send(source, ReadReply(self.term, message.number, None))

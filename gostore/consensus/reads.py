@@ -1,7 +1,7 @@
-"""The reads at one replica: those that wait for an index, and those that wait until it is applied. Pure.
+"""The queue of linearizable reads at one replica, which wait first for a read index and then until it is applied. Pure.
 
-A follower asks its leader once for all reads that arrived in one turn of the loop. If the answer does not come in time,
-or the leader was deposed, the reads fail. They had no effect, so the clients repeat them.
+A follower sends its leader one request for all reads that arrived in one event loop iteration. If the reply does not
+arrive in time, or the leader is deposed, the reads fail. They had no effect, so clients can retry them.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from gostore.core.ports import Rng
 
 
 class ReadIndexQueue:
-    """``contexts`` are the driver's names for its reads."""
+    """Tracks a replica's pending reads. Each read is identified by a *context*, a number that the driver chooses."""
 
     def __init__(self, reads_max: int, timeout_s: float, rng: Rng) -> None:
         self._reads_max = reads_max
         self._timeout_s = timeout_s
-        self._confirmed: deque[tuple[int, int]] = deque()  # (context, index) to be applied
+        self._confirmed: deque[tuple[int, int]] = deque()  # (context, read index), waiting until the index is applied
         self._failed: list[int] = []
         self.new: list[int] = []  # contexts for the next request
-        self.asked: dict[int, tuple[list[int], float]] = {}  # number -> (contexts, until)
-        # Never the number of an earlier life: an answer to that one would be too old.
+        self.asked: dict[int, tuple[list[int], float]] = {}  # request number -> (contexts, deadline)
+        # Start at a random number, so that a stale reply to an earlier incarnation cannot match a new request.
         self._number = rng.getrandbits(60)
 
     @property
@@ -33,18 +33,18 @@ class ReadIndexQueue:
 
     @property
     def full(self) -> bool:
-        """Whether the limit of reads that wait for the state machine is reached."""
+        """Whether the maximum number of confirmed reads is waiting for the state machine."""
         return len(self._confirmed) >= self._reads_max
 
     def add(self, context: int) -> bool:
-        """Queue a read for the leader. Returns False when the queue is full."""
+        """Queue a read for the next request to the leader. Return False if the queue is full."""
         if len(self.new) + sum(len(contexts) for contexts, _ in self.asked.values()) >= self._reads_max:
             return False
         self.new.append(context)
         return True
 
     def ask(self, now_s: float) -> int | None:
-        """The number of the request that covers all reads added since the last one; None if there are none."""
+        """Group the newly added reads into one request to the leader. Return its number, or None if there are none."""
         if not self.new:
             return None
         self._number += 1
@@ -53,7 +53,7 @@ class ReadIndexQueue:
         return self._number
 
     def answered(self, number: int, index: int | None) -> None:
-        """The leader has answered with its commit index, or with None because it no longer leads."""
+        """Handle the leader's reply to the request ``number``: confirm its reads, or fail them if ``index`` is None."""
         contexts, _ = self.asked.pop(number, ([], 0.0))
         if index is None:
             self._failed += contexts
@@ -61,7 +61,7 @@ class ReadIndexQueue:
             self.confirm((context, index) for context in contexts)
 
     def confirm(self, reads: Iterable[tuple[int, int]]) -> None:
-        """These contexts have their indices."""
+        """Queue reads that have a read index, given as (context, index), until that index is applied."""
         self._confirmed.extend(reads)
 
     def fail(self, contexts: Iterable[int]) -> None:
@@ -73,7 +73,7 @@ class ReadIndexQueue:
                 self._failed += self.asked.pop(number)[0]
 
     def forget(self) -> None:
-        """The leader that was asked no longer leads: fail all reads that wait for it."""
+        """Fail all reads that still wait for a read index, because the leader has changed."""
         self._failed += self.new
         for contexts, _ in self.asked.values():
             self._failed += contexts
@@ -81,15 +81,15 @@ class ReadIndexQueue:
         self.asked.clear()
 
     def answerable(self, applied: int) -> bool:
-        """Whether :meth:`take` would give anything."""
+        """Return whether :meth:`take` would return any reads."""
         return bool(self._failed or (self._confirmed and self._confirmed[0][1] <= applied))
 
     def take(self, applied: int) -> tuple[ReadState, ...]:
-        """Remove and return the reads that can be answered when entries up to ``applied`` are applied."""
+        """Remove and return the failed reads, and the confirmed reads whose index is at most ``applied``."""
         if not (self._confirmed or self._failed):
             return ()
-        found = [ReadState(context, None) for context in self._failed]
+        states = [ReadState(context, None) for context in self._failed]
         self._failed = []
         while self._confirmed and self._confirmed[0][1] <= applied:
-            found.append(ReadState(*self._confirmed.popleft()))
-        return tuple(found)
+            states.append(ReadState(*self._confirmed.popleft()))
+        return tuple(states)

@@ -1,4 +1,4 @@
-"""What goes in and out between one group's core and its driver. Pure."""
+"""The data types that a Raft core and its driver exchange. Pure."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ LEADER: Final = "leader"
 
 @record
 class HardState:
-    """What a replica must not forget. ``commit`` is a hint: an older one only makes the start slower."""
+    """The Raft state that must survive a crash: the current term, the vote and the commit index.
+
+    ``commit`` is only a hint: an outdated value just slows down the restart.
+    """
 
     term: int = 0
     vote: str | None = None
@@ -26,7 +29,7 @@ class HardState:
 
 @record
 class Status:
-    """A role in a term, and who leads as far as is known."""
+    """A replica's role, its term, and the leader if it knows one."""
 
     role: str
     term: int
@@ -35,7 +38,11 @@ class Status:
 
 @record
 class ReadState:
-    """The answer to a read. ``index``: it may be read now; None: it failed, ask again (definite: nothing happened)."""
+    """The result of :meth:`Raft.read` for the read ``context``.
+
+    If ``index`` is set, the state machine may be read now. None means that the read failed without effect and can be
+    retried.
+    """
 
     context: int
     index: int | None
@@ -43,7 +50,10 @@ class ReadState:
 
 @record
 class Snapshot:
-    """A state frozen for a follower: the one after ``point``; ``chunks`` of at most ``CHUNK_SIZE_BYTES_MAX`` bytes."""
+    """A frozen copy of the state after the entry ``point``, to be sent to a follower.
+
+    Each of the ``chunks`` has at most ``CHUNK_SIZE_BYTES_MAX`` bytes.
+    """
 
     point: Point
     configuration: Configuration
@@ -51,35 +61,37 @@ class Snapshot:
 
 
 class Storage(Protocol):
-    """What the core reads of what its driver has written. Both calls return at once.
+    """The interface through which a Raft core reads the entries and state that its driver has stored.
 
-    What was handed out for writing is visible here when :meth:`Raft.ready` is called the next time, synced or not.
+    Both methods return immediately. Entries given to the driver for writing must be visible here by the next call of
+    :meth:`Raft.ready`, whether synced or not.
     """
 
     def entries(self, first: int, last: int) -> Iterable[LogEntry]:
-        """The entries ``first`` .. ``last`` in order; fewer if that is easier, but at least one.
+        """Return the entries ``first`` to ``last`` in order, or a non-empty prefix of them.
 
-        The core asks only for what it handed out and what is not below its start. Raises ``Corrupt``.
+        The core requests only entries that it gave to the driver and has not compacted. Raises ``Corrupt``.
         """
         ...
 
     def snapshot(self) -> Snapshot | None:
-        """The applied state of this moment; None when there is no room for one more reader: it will ask again."""
+        """Return a snapshot of the applied state, or None if no more can be open now; the core then retries later."""
         ...
 
 
 @record
 class Restored:
-    """What a replica finds at its start, or what a new one begins with.
+    """The state from which a Raft core starts, either recovered from disk or new.
 
-    The entries up to index ``last`` follow ``start``, the point of the last snapshot, where ``configuration`` is in
-    force. Of them only this is told: ``runs``, (first index, term) for each change of the term, and the
-    ``configurations`` among them, with their indices. The state machine is at ``start`` too. The first members of a new
-    group begin with the same configuration at ``ORIGIN``; who comes later begins with none, and is told.
+    The entries up to the index ``last`` follow ``start``, the point of the latest snapshot, where ``configuration`` is
+    in effect. The state machine is at ``start`` too. The entries themselves are only summarized: ``runs`` has (first
+    index, term) for each change of term, and ``configurations`` has (index, configuration) for each configuration
+    entry. The initial members of a new group all start with the same configuration at ``ORIGIN``. A replica that joins
+    later starts with an empty one and learns the members from the leader.
 
-    A member that has lost its log must not come back under its name: it may have voted, and acknowledged entries. It is
-    removed, and comes in under another one. A replica that was removed, by a configuration that is committed, may
-    forget its log and be added again, but has to keep the term and the vote.
+    A member that has lost its log must not rejoin under the same name, because it may have voted and acknowledged
+    entries. It must be removed and added under another name. A replica whose removal is committed may erase its log and
+    be added again, but must keep its term and vote.
     """
 
     hard_state: HardState = HardState()
@@ -93,7 +105,10 @@ class Restored:
     def of(
         cls, hard_state: HardState, start: Point, configuration: Configuration, entries: Iterable[LogEntry]
     ) -> Restored:
-        """What ``entries`` come to. Raises ``ValueError`` unless they follow ``start`` and their terms never fall."""
+        """Build the startup state from a list of the log's entries.
+
+        Raises ``ValueError`` unless the entries follow ``start`` without gaps and their terms never decrease.
+        """
         last, runs, configurations = start, [], []
         for entry in entries:
             if entry.index != last.index + 1 or entry.term < last.term:
@@ -108,22 +123,22 @@ class Restored:
 
 @record
 class Ready:
-    """Work for the driver. *Persist before send*, in this order:
+    """A batch of work that the Raft core returns to its driver. *Persist before send*, in this order:
 
-    1. Send ``messages``. They promise nothing: entries and chunks of a leader (which may sync its own log at the same
-       time, for it does not count itself before ``persisted``), its heartbeats and handing over, questions about a vote
-       that would be (``pre``), and what concerns reads.
-    2. Write, in this order: ``hard_state``; ``chunks`` (number 0 begins a snapshot and voids one that is not complete;
-       the ``done`` one completes it: then it stands for the whole log, and all entries before are void);
-       ``truncate_from`` (the entries from this index on are void); ``entries``.
-    3. After a ``done`` chunk, make the state machine what the chunks say. Apply ``committed`` in order (they may be
-       applied before they are synced here: a quorum has them). Then answer ``reads``.
-    4. When everything up to here *and of every Ready before* is on the medium: send ``messages_synced`` (they promise a
-       vote, or to hold entries), and call ``persisted(number)``. If not ``must_sync``, there is nothing to wait for:
-       send them at once; the call is not needed.
+    1. Send ``messages``, which acknowledge no durable state: a leader's entries, chunks, heartbeats and leadership
+       transfer, pre-votes, and messages about reads. A leader may sync its own log in parallel, because it does not
+       count itself before ``persisted``.
+    2. Write ``hard_state``, ``chunks``, ``truncate_from`` and ``entries``, in this order. Chunk 0 starts a snapshot and
+       discards an incomplete one. The ``done`` chunk completes the snapshot, which then replaces the whole log.
+       ``truncate_from`` discards the entries from that index on.
+    3. After a ``done`` chunk, restore the state machine from the chunks. Apply ``committed`` in order; these entries
+       need not be synced locally, because a quorum has them. Then complete ``reads``.
+    4. Once the writes of this Ready *and of all earlier ones* are on disk, send ``messages_synced``, which grant votes
+       or acknowledge entries, and call ``persisted(number)``. If ``must_sync`` is false, send them at once; the call is
+       then not needed.
 
-    A crash in between is as if all that was not synced had not happened. ``status`` is set when the role, the term
-    or the leader has changed. ``number`` counts up from 1.
+    A crash between steps has the same effect as if the unsynced work had never happened. ``status`` is set when the
+    role, term or leader has changed. ``number`` counts up from 1.
     """
 
     number: int
@@ -138,4 +153,4 @@ class Ready:
     status: Status | None
     must_sync: bool
     idle: bool = False
-    """There are only messages to send: steps 2 and 3 are empty."""
+    """True if this Ready has only messages to send, and nothing to write or apply."""

@@ -1,14 +1,14 @@
-"""Replicas and the nodes at which they are. Pure.
+"""The mapping between node names and replica names. Pure.
 
-A group's members are *replicas*: a node together with the data directory in which it remembers its votes and its log
-(``gostore.cluster.replica_of``). A node whose directory was lost, or replaced, is another replica under the same name.
-So it neither votes nor counts for the former one, whatever messages of that one's time are still on their way, until
-the group exchanges them: then it is added as a learner, catches up, and takes the place of the former one in a single
-change of the members.
+The members of a Raft group are *replicas*. A replica is a node together with the data directory that stores its votes
+and its log (:func:`gostore.cluster.members.replica_of`). A node whose directory was lost or replaced is a new replica
+with the same node name. It never votes or counts in place of the old replica, even if old messages are still in flight.
+Instead the group adds it as a learner, lets it catch up, and swaps it for the old replica in a single membership
+change.
 
-Everything above the groups speaks of nodes. In a configuration a node's present replica goes by the node's name, and a
-former one by its own, which is no node's: a comparison of the group with the members shows an unknown name, and
-the node as missing.
+The layers above the groups use node names. In a configuration shown to them, a node's current replica has the node's
+name, and an old replica has a name that matches no node. Comparing the group with the cluster's members then shows one
+unknown name and one missing node.
 """
 
 from __future__ import annotations
@@ -20,28 +20,31 @@ from gostore.consensus.configuration import Configuration
 
 
 class Replicas:
-    """What one node knows of them. ``me``: its own replica."""
+    """Translates between node names and replica names, as one node knows them. ``me`` is its own replica."""
 
     def __init__(self, node: str) -> None:
         self._node = node
         self.me = node
         self.version = 0
-        """Grows whenever the answers may have changed."""
+        """A counter that increases whenever the mapping changes, so that callers can invalidate their caches."""
         self._present: Mapping[str, str] = {}
 
     def identify(self, me: str) -> None:
-        """This node is this replica; before any group is opened."""
+        """Set the name of this node's own replica. Call it before any group is opened."""
         self.me = me
         self.version += 1
 
     def follow(self, present: Mapping[str, str]) -> None:
-        """Node -> its present replica, by the latest view. Of itself a node knows better than any view."""
+        """Update the mapping from node to current replica, from the latest membership view.
+
+        The entry for this node is ignored in favour of ``me``.
+        """
         if present != self._present:
             self._present = present
             self.version += 1
 
     def at(self, node: str) -> str:
-        """The present replica of a node; a former one is named as :meth:`shown` does."""
+        """Return the current replica of ``node``. Also accepts the name that :meth:`shown` gives an old replica."""
         if node.endswith(MARKED):
             return node.removesuffix(MARKED)
         return self.me if node == self._node else self._present.get(node, node)
@@ -50,15 +53,15 @@ class Replicas:
         return tuple(map(self.at, nodes))
 
     def name(self, replica: str) -> str:
-        """Of a member in a configuration: its node's name, unless that has another replica by now."""
+        """Return the name under which a replica is shown: its node's name, unless that node now has another replica."""
         node = node_of(replica)
         if self.at(node) == replica:
             return node
-        # One of before the marks bears the name of its node alone: it must not pass for the present one.
+        # A legacy replica without a disk id has the bare node name, and must not be mistaken for the current one.
         return replica if MARKED in replica else replica + MARKED
 
     def shown(self, configuration: Configuration) -> Configuration:
-        """A group's configuration in terms of nodes."""
+        """Return ``configuration`` with replica names translated to node names; see :meth:`name`."""
         return Configuration(
             tuple(map(self.name, configuration.voters)),
             tuple(map(self.name, configuration.learners)),

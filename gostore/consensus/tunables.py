@@ -1,4 +1,4 @@
-"""The constants of a group: times in seconds, sizes in bytes, counts without a unit. Pure."""
+"""The timing and size parameters of a Raft group. Times are in seconds and sizes in bytes. Pure."""
 
 from __future__ import annotations
 
@@ -11,69 +11,91 @@ KIB: Final = 1024
 MIB: Final = 1024 * 1024
 
 CHUNK_SIZE_BYTES_MAX: Final = 1 * MIB
-"""Of one chunk of a snapshot; what is larger is refused on arrival, and a snapshot that yields it is a bug."""
+"""Maximum size of a snapshot chunk. Receivers reject larger chunks, so producing one is a bug."""
 
 APPEND_ENTRIES_MAX: Final = 4096
-"""In one message; what has more is refused on arrival, so it bounds ``append_entries_max`` of everybody."""
+"""Maximum number of entries in one append. Receivers reject more, so this bounds every ``append_entries_max``."""
 
 MESSAGE_ROOM_BYTES: Final = 4 * KIB
-"""Of a message beside the payload of its only entry: frame, route, the names of both replicas."""
+"""Bytes reserved in a single-entry message for overhead: the frame, the route and the names of both replicas."""
 
 RECORD_ROOM_BYTES: Final = 64
-"""Of a record in the log beside the payload of its entry."""
+"""Bytes reserved in a write-ahead log record for overhead, in addition to the entry's payload."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftTunables:
-    """A dead leader is replaced within about ``election_timeout_s x (1 .. 2)`` and three synced round trips."""
+    """The timeouts and size limits of a Raft group.
+
+    A crashed leader is replaced within about one to two times ``election_timeout_s``, plus three synced round trips.
+    """
 
     election_timeout_s: float
-    """Silence of the leader after which a follower may stand; each waits for a random time between this and twice
-    this. Also: the time for which a vote is refused after a word of the leader, a leader may lead without a quorum, a
-    transfer may take, and a forwarded read may wait. At least ten times a round trip with its sync (Raft, 5.6)."""
+    """How long the leader must be silent before a follower starts an election, randomized up to twice this value.
+
+    It also limits how long votes are refused after a message from the leader, a leader continues without a quorum, a
+    leadership transfer takes, and a forwarded read waits. Use at least ten times a round trip with its sync (Raft,
+    5.6).
+    """
     heartbeat_s: float
-    """The leader's word while there is nothing to say. Several should fit into ``election_timeout_s``, so that one
-    lost message starts no election. Heartbeats stand on the multiples of this, so that those of all groups of a node
-    are sent in one turn and share their packets."""
+    """The interval between the leader's heartbeats.
+
+    Several should fit into ``election_timeout_s``, so that one lost message starts no election. Heartbeats are aligned
+    to multiples of this interval, so that all groups of a node send them together and share packets.
+    """
     retry_s: float
-    """An append or a chunk without an answer is sent again after this, looked at with every heartbeat. Above the
-    slowest usual sync, or what is only slow is sent twice."""
+    """How long the leader waits before it resends an unacknowledged append or chunk; checked at every heartbeat.
+
+    Keep it above the slowest usual sync, or messages that are merely slow are sent twice.
+    """
     quiet_after_s: float
-    """With nothing to do for so long, and everybody up to date, the group goes quiet. Shorter: less idle load;
-    longer: fewer wakings. Infinity: never."""
+    """How long a group must be idle, with all followers up to date, before it becomes quiescent and stops its timers.
+
+    A shorter time lowers the idle load; a longer one means fewer wake-ups. Infinity disables quiescence.
+    """
     election_spread: float = 1.0
-    """How random the wait of a follower is: up to so many times ``election_timeout_s`` are added. With little, several
-    ask at once and split the votes (Raft, 9.3)."""
+    """The randomization of the election timeout: up to this multiple of ``election_timeout_s`` is added.
+
+    With a small value, several followers become candidates at once and split the vote (Raft, 9.3).
+    """
     append_size_bytes_max: int = 256 * KIB
-    """Payloads in one message (one larger entry goes alone)."""
+    """Maximum total payload of one append message. A single larger entry is sent alone."""
     append_entries_max: int = 1024
     inflight_messages_max: int = 32
-    """Appends to one follower that are not answered; beyond, it waits."""
+    """Maximum number of unacknowledged appends per follower. At this limit the leader stops sending to it."""
     inflight_size_bytes_max: int = 4 * MIB
-    """Their payloads together. At least the bandwidth times the round trip with its sync."""
+    """Maximum total payload of the unacknowledged appends per follower.
+
+    Use at least the bandwidth times the round trip with its sync.
+    """
     uncommitted_size_bytes_max: int = 16 * MIB
-    """Payloads that a leader has taken and not committed; beyond, proposals are refused."""
+    """Maximum total payload of a leader's uncommitted entries. Further proposals are rejected."""
     entry_size_bytes_max: int = 8 * MIB
-    """One payload."""
+    """Maximum payload of one log entry."""
     batch_size_bytes_max: int = 1 * MIB
-    """Of what is gathered for one peer; more goes in several messages."""
+    """Maximum size of a batch of Raft messages for one peer. More is split into several batches."""
     fragment_size_bytes_max: int = 256 * KIB
-    """Of one chunk of a snapshot, below ``CHUNK_SIZE_BYTES_MAX``. Larger: fewer round trips; smaller: shorter turns."""
+    """Maximum size of the snapshot chunks that a leader sends; keep it below ``CHUNK_SIZE_BYTES_MAX``.
+
+    Larger chunks need fewer round trips; smaller ones block the event loop for less time.
+    """
     committed_size_bytes_max: int = 1 * MIB
-    """Payloads handed out for application at a time, which bounds the turn."""
+    """Maximum total payload of the committed entries in one Ready. It bounds how long applying them blocks the loop."""
     committed_entries_max: int = 256
-    """The same in entries. Smaller: a node that applies a long log after its start answers others sooner."""
+    """Maximum number of committed entries in one Ready.
+
+    With a smaller value, a node that replays a long log after a restart stays more responsive.
+    """
     cache_entries_max: int = 1024
-    """Entries kept in memory though they are applied and synced; older ones are read from the log for a follower that
-    lags."""
+    """Number of applied and synced entries cached in memory. Older ones are read from disk for lagging followers."""
     cache_size_bytes_max: int = 512 * KIB
     reads_max: int = 4096
-    """Reads that wait for their index; beyond, they are refused."""
+    """Maximum number of reads that wait for a read index. Further reads are rejected."""
     learner_lag_entries_max: int = 256
-    """A learner that lacks at most so many entries may become a voter: few enough to be made up for in a moment."""
+    """A learner may become a voter when it is missing at most this many entries, few enough to catch up quickly."""
 
     def __post_init__(self) -> None:
-        """Raises ``ValueError`` for times that cannot work together."""
+        """Raise ``ValueError`` if the heartbeat interval or ``append_entries_max`` is out of range."""
         if not 0 < self.heartbeat_s < self.election_timeout_s:
             raise ValueError(
                 f"heartbeat_s is {self.heartbeat_s}, election_timeout_s {self.election_timeout_s}: "
@@ -83,8 +105,10 @@ class RaftTunables:
             raise ValueError(f"append_entries_max is {self.append_entries_max}: it must be 1 to {APPEND_ENTRIES_MAX}")
 
     def within(self, message_size_bytes_max: int, record_size_bytes_max: int) -> Self:
-        """These constants for such a largest message and record: what is accepted must fit both, or replicas that
-        cannot be sent it never catch up."""
+        """Return a copy whose size limits fit the given maximum message size and log record size.
+
+        Every accepted entry must fit both. Otherwise it could not be sent to a follower, which would never catch up.
+        """
         entry = min(message_size_bytes_max - MESSAGE_ROOM_BYTES, record_size_bytes_max - RECORD_ROOM_BYTES)
         half = message_size_bytes_max // 2  # the rest is for the headers of many entries
         return replace(
@@ -97,16 +121,18 @@ class RaftTunables:
 
 
 ELECTION_DELAYS: Final = 5.0
-"""An election time-out lasts at least so many delays of the moment (:mod:`gostore.core.pace`): a heartbeat is late by
-one at the leader and by one here, and delays double before they are known. Larger: fewer elections on a busy machine;
-smaller: a dead leader is replaced sooner there."""
+"""The election timeout is at least this multiple of the current scheduling delay (:mod:`gostore.core.pace`).
+
+A heartbeat can be late by one delay at the leader and one at the follower, and delays can double before they are
+measured. A larger value means fewer elections on a busy machine; a smaller one replaces a crashed leader sooner there.
+"""
 
 RETRY_DELAYS: Final = 3.0
-"""The same for ``retry_s``: what is only slow is not sent twice."""
+"""``retry_s`` is at least this multiple of the current scheduling delay, so that slow messages are not sent twice."""
 
 
 class Paced(RaftTunables):
-    """The constants of a profile, of which two follow the pace of the machine."""
+    """Raft parameters whose ``election_timeout_s`` and ``retry_s`` grow when the machine is overloaded."""
 
     __slots__ = ("_base", "_pace")
     _base: RaftTunables
