@@ -1,4 +1,4 @@
-"""The RPC core: typed services, calls that run at most once, over UDP and TCP."""
+"""The RPC layer: typed services and at-most-once calls over UDP and TCP."""
 
 from gostore.comm.directory import Resolver
 from gostore.comm.endpoint import Endpoint

@@ -1,4 +1,7 @@
-"""The answering side of an endpoint: performs what ``calls.Callee`` decides, redirects, and sends answers again."""
+"""The server side of an endpoint: runs or deduplicates incoming requests, redirects them, and resends replies.
+
+It performs the effects that :class:`gostore.comm.calls.Callee` decides.
+"""
 
 from __future__ import annotations
 
@@ -22,22 +25,24 @@ from gostore.env import Env
 if TYPE_CHECKING:
     from gostore.comm.endpoint import Endpoint
 
-# A request may be redirected this often; then it ends, so that nodes cannot toss it for ever.
+# Maximum number of redirects per request, so that nodes cannot forward it in a loop for ever.
 REDIRECTS_MAX: Final = 4
-# An answer that went over a stream which is still open is on its way: repeated requests are ignored while the stream is
-# being written, and this many after that.
+# A reply written to a stream that is still open is in flight. Duplicate requests trigger no resend while the stream is
+# being written, and this many more are ignored after that.
 PATIENCE: Final = 2
-# What a record of a redirected request weighs among the kept answers.
+# The size that the record of a redirected request counts for in the reply cache.
 _REDIRECTED_SIZE_BYTES: Final = 128
 
 
 BETWEEN_CLUSTERS: Final = (b"cls.join", b"cls.state", b"cls.ping")
-"""What is also for nodes of another cluster of the same name, beside the service ``admin``: by this they find out which
-one is the mistake."""
+"""Functions that a node also serves to a different cluster with the same name, in addition to the ``admin`` service.
+
+Nodes use them to find out which of the two clusters was created by mistake.
+"""
 
 
 class _Redirected:
-    """In place of an answer: the call that forwarded the request."""
+    """The reply cache's entry for a redirected request. It holds the call that forwarded the request."""
 
     __slots__ = ("call",)
 
@@ -46,7 +51,7 @@ class _Redirected:
 
 
 class Answers:
-    """Requests and casts that arrived at one endpoint of this ``incarnation``."""
+    """Handles the hellos, requests and casts that arrive at one incarnation of an endpoint, and sends the replies."""
 
     def __init__(
         self,
@@ -95,7 +100,7 @@ class Answers:
             copy_context().run(self._dispatcher.run_cast, function, frame, call)
 
     def on_request(self, peer: Peer, packet: Packet, frame: Frame, cause: EventId | None) -> None:
-        """Raises :class:`ProtocolError` when the origin cannot be read."""
+        """Run a new request, or respond to a duplicate. Raises :class:`ProtocolError` if its origin is malformed."""
         session = peer.session
         if session is None or packet.incarnation != self._incarnation:
             self._refuse(peer, packet, frame)
@@ -123,18 +128,24 @@ class Answers:
             self._on_duplicate(verdict, origin, self.callee.kept(session, frame.id))
 
     def comes_from_another_cluster(self, peer: Peer) -> bool:
-        """Whether its last hello said that it belongs to another cluster of the same name. See :class:`Outbox`."""
+        """Return whether the peer's last hello came from a different cluster with the same name.
+
+        See :attr:`Outbox.founding`.
+        """
         mine, theirs = self._outbox.founding, peer.founding
         return mine != theirs and bool(mine and theirs)
 
     def _is_foreign(self, peer: Peer, frame: Frame) -> bool:
-        """Whether a node of another cluster takes this one for a member of its own, and wants more than to know it."""
+        """Return whether a frame must be rejected because it comes from a different cluster with the same name.
+
+        The ``admin`` service and the functions in ``BETWEEN_CLUSTERS`` are exempt.
+        """
         if not self.comes_from_another_cluster(peer):
             return False
         return frame.route not in BETWEEN_CLUSTERS and not frame.route.startswith(b"admin.")
 
     def refer(self, origin: Origin, error: GoStoreError) -> None:
-        """A request that was redirected from here has failed: tell the original caller."""
+        """Send ``error`` to the original caller of a request that this node redirected."""
         self._send_answer(origin, error_answer(error))
 
     def _sender(self, peer: Peer, request_id: int) -> Origin:
@@ -142,7 +153,7 @@ class Answers:
 
     def _refuse(self, peer: Peer, packet: Packet, frame: Frame) -> None:
         self._outbox.count("refused")
-        # The sessions of a former life have the same numbers: 0 names none.
+        # Earlier incarnations used the same session numbers, so send 0, which matches no session.
         session = packet.session if packet.incarnation == self._incarnation else 0
         self._outbox.send(peer, Frame(REFUSED, frame.id, acknowledged=session))
 
@@ -167,7 +178,7 @@ class Answers:
                 self._requests.end(answer.call)
 
     async def _room(self, job: Job) -> None:
-        """Back-pressure: return when the stream to the source has room, or its deadline has passed."""
+        """Apply backpressure: wait until the stream to the caller is not congested, or until the job's deadline."""
         peer = self._directory.get(job.origin.name)
         if peer is not None and peer.stream is not None and peer.stream.congested:
             try:
@@ -193,7 +204,7 @@ class Answers:
         answer.resends = 0
 
     def _send_to(self, origin: Origin, frame: Frame) -> int:
-        """Send to the caller, in the incarnation that asked. Returns the serial of the stream, if it goes over one."""
+        """Send a frame to the caller, unless it has restarted since. Return the serial of the stream used, or 0."""
         peer = self._directory.get(origin.name)
         if peer is None or peer.incarnation != origin.incarnation:
             peer = self._directory.meet(Identity(origin.name, origin.incarnation, origin.address))
@@ -203,7 +214,7 @@ class Answers:
         return self._outbox.send(peer, frame)
 
     def _redirect(self, job: Job, to: str) -> None:
-        """The handler let ``to`` answer: forward the request; the answer goes straight to the source."""
+        """Forward a request that its handler redirected to the node ``to``, which replies directly to the caller."""
         frame = job.frame
         if job.session is None:
             self._dispatcher.fail(

@@ -1,38 +1,41 @@
-"""Calls that run at most once: ids, sessions, retries, deadlines. Events and the time go in, effects come out.
+"""The at-most-once RPC protocol: request ids, sessions, retries and deadlines. It takes events and returns effects.
 
 Theory of operation
 -------------------
-The classic is Birrell and Nelson, "Implementing Remote Procedure Calls" (TOCS 1984), section 3.2. A request is sent
-again until it is answered, so the callee must recognise a request that it has seen, *for ever*: it keeps answers until
-the caller acknowledges them, and what it no longer knows it must refuse, not run.
+The design follows Birrell and Nelson, "Implementing Remote Procedure Calls" (TOCS 1984), section 3.2. A request is
+retransmitted until it is answered, so the callee must recognise duplicates *indefinitely*. It caches each reply until
+the caller acknowledges it. A request whose record it has lost must be rejected, not run again.
 
-*Session.* Before its first request a caller says hello and learns two numbers: the callee's incarnation and a session,
-which the callee counts up for each caller that it begins to remember. Requests are bound to both when they are first
-sent. A callee that restarted has another incarnation; one that forgot the caller (its table is bounded) has no such
-session: both refuse, and the caller's call ends as :class:`~gostore.core.errors.Forgotten`, because it can no
-longer be known whether it ran. A caller that has heard nothing from the callee for ``HELLO_IDLE_S`` says hello first,
-so that a restart in between costs a round trip and not an indefinite error.
+*Sessions.* Before its first request, a caller sends a hello and learns the callee's incarnation and a session number.
+The callee assigns a new session number to each caller that it starts tracking. A request is bound to both numbers when
+it is first sent. A callee that has restarted has a new incarnation, and one that has evicted the caller from its
+bounded table no longer has the session. Both reject the request, and the call fails with
+:class:`~gostore.core.errors.Forgotten`, because nobody can tell whether it ran. A caller that has not heard from the
+callee for ``HELLO_IDLE_S`` sends a hello first, so that a restart in between costs a round trip instead of an
+indefinite error.
 
-*Ids* are 64-bit, count up per caller and never wrap. With each request the caller says below which id it awaits no more
-answers from this callee (*acknowledged below*): the callee drops its records below it, and drops such requests when
-they come late. Answers that must be evicted earlier, for want of room, raise *evicted below*: an unknown request
-below that is refused as forgotten.
+*Request ids* have 64 bits, increase per caller and never wrap. Each request carries a cumulative acknowledgement: the
+id below which the caller awaits no more replies from this callee. The callee deletes its records below that id, and
+drops such requests if they arrive late. Evicting a reply earlier, for lack of memory, raises the session's
+``evicted_below``. An unknown request below that id is rejected as forgotten.
 
-*The caller* waits for ``attempt_timeout_s``, sends again, and doubles the wait up to ``BACKOFF_MAX`` times, each with
-``JITTER`` to keep callers apart (the jitter's random numbers are an argument). The first wait is longer where answers
-usually take longer, by their mean and deviation (Jacobson, Karels: "Congestion Avoidance and Control", 1988), and on a
-busy machine (:mod:`gostore.core.pace`): what is only slow gets no more to do by us. A request is sent at most
-``attempts`` times; after the last the caller waits for the deadline. Hellos are not counted: nothing can have happened
-yet, and the deadline ends them. A callee that is still at work says so, and that attempt is not counted either.
+*Retries.* The caller waits for ``attempt_timeout_s``, retransmits, and doubles the wait, up to ``BACKOFF_MAX`` times
+the initial value. ``JITTER`` keeps callers from retrying in step; the random generator is an argument. The first wait
+is longer if replies usually take longer, judged by their mean and deviation (Jacobson, Karels: "Congestion Avoidance
+and Control", 1988), and on a busy machine (:mod:`gostore.core.pace`), so that a slow callee is not given extra work. A
+request is sent at most ``attempts`` times, after which the caller waits for the deadline. Hellos do not count, because
+nothing can have run yet and the deadline limits them. Nor does an attempt to which the callee responds that it is still
+working.
 
-*Patience.* A caller that can ask another callee instead names how long this one may be silent. That ends a call before
-its deadline: always while the request was not sent, afterwards only if it may run at another callee, too
-(``repeatable``). A callee is not silent while a large answer of its own is arriving, however slow the link.
+*Patience.* A caller that could try another callee sets ``patience_s``, the time for which this one may be silent. After
+that, the call fails before its deadline: always if the request has not been sent, and otherwise only if it may safely
+run at another callee as well (``repeatable``). A callee does not count as silent while a large reply from it is
+arriving, however slow the link.
 
-*Redirected requests* are passive calls of the redirecting node: the answer goes from the owner straight to the source,
-so they end when the source acknowledges; they are sent again only when the source asks again.
+*Redirected requests* are *passive* calls of the redirecting node. The reply goes directly to the original caller, so a
+passive call ends when that caller acknowledges it, and is retransmitted only when that caller retransmits.
 
-One heap of deadlines serves all calls, so the driver needs one timer.
+All deadlines are in one heap, so the driver needs only one timer.
 """
 
 from __future__ import annotations
@@ -46,32 +49,33 @@ from gostore.core.errors import Unavailable
 from gostore.core.pace import Pace
 from gostore.core.ports import Rng
 
-# A peer unheard for this long is asked for its incarnation before it gets a request. Smaller: more round trips on idle
-# links; larger: more calls end as "forgotten" after a restart. Seconds.
+# After this many seconds without a message from a peer, a hello precedes the next request to it. A smaller value costs
+# more round trips on idle links; with a larger one, more calls fail as Forgotten after a restart.
 HELLO_IDLE_S: Final = 3.0
-# Later waits for an answer are at most this many times the first one. With 0.25 s, this is 2 s.
+# The retry interval grows to at most this multiple of attempt_timeout_s: 2 s for a timeout of 0.25 s.
 BACKOFF_MAX: Final = 8
 JITTER: Final = 0.2
-# The first wait is at least this many delays of the machine, and this many deviations above the mean of earlier
-# answers.
+# The first retry interval is at least DELAYS times the machine's scheduling delay, and at least DEVIATIONS deviations
+# above the mean reply time.
 DELAYS: Final = 3.0
 DEVIATIONS: Final = 4.0
-# Requests that this node has redirected and whose source has not acknowledged the answer.
+# Maximum number of requests that this node has redirected and whose replies are not yet acknowledged.
 PASSIVE_MAX: Final = 16_384
-# Memory for these requests until they are acknowledged or time out.
+# Maximum memory held by those redirected requests, until they are acknowledged or time out.
 PASSIVE_SIZE_BYTES_MAX: Final = 256 * 1024 * 1024
-# Answers kept for all callers together; beyond it the oldest are evicted. Acknowledgements are cumulative, so one long
-# call keeps all later answers to its caller: a caller that holds more than its share loses answers of its own first.
+# Maximum size of the reply cache for all callers together; above it, the oldest replies are evicted. Acknowledgements
+# are cumulative, so one long call pins all later replies to its caller. A caller that holds more than ANSWERS_SHARE_MAX
+# of the cache therefore loses its own replies first.
 ANSWERS_SIZE_BYTES_MAX: Final = 256 * 1024 * 1024
 ANSWERS_SHARE_MAX: Final = 1 / 8
 
-# What the driver should do for a call.
+# Actions for the driver on an outgoing call.
 WAIT: Final = 0
 SEND: Final = 1
 HELLO: Final = 2
 TIMEOUT: Final = 3
 
-# What the driver should do with a request that arrived.
+# Actions for the driver on an incoming request.
 RUN: Final = 10
 WORKING: Final = 11
 RESEND: Final = 12
@@ -83,7 +87,7 @@ UNSEEN: Final = 16
 
 @dataclass(frozen=True, slots=True)
 class CallLimits:
-    """Bounds and time constants; seconds."""
+    """The retry timeout (in seconds) and the limits on attempts, calls in flight and cached replies per caller."""
 
     attempt_timeout_s: float
     attempts_max: int
@@ -92,7 +96,7 @@ class CallLimits:
 
 
 class Conversation:
-    """What a caller knows about one callee. ``session`` is 0 while it is unknown."""
+    """A caller's state for one callee: session, pending calls and reply times. ``session`` is 0 while unknown."""
 
     __slots__ = (
         "arriving_s",
@@ -112,25 +116,25 @@ class Conversation:
         self.incarnation = 0
         self.session = 0
         self.heard_s = float("-inf")
-        self.arriving_s = float("-inf")  # when the latest part of an unfinished packet arrived
+        self.arriving_s = float("-inf")  # when the latest part of an incomplete packet arrived
         self.hello_id = 0
         self.hello_s = float("-inf")
         self.calls: dict[int, OutCall] = {}
-        self.usual_s = self.deviation_s = 0.0  # mean and deviation of the time from a call to its answer
+        self.usual_s = self.deviation_s = 0.0  # smoothed mean and deviation of the reply time
 
     def took(self, seconds: float) -> None:
-        """Note the time after which an answer came."""
+        """Update the smoothed mean and deviation of the reply time with one measurement."""
         error_s = seconds - self.usual_s
         self.usual_s += error_s / 8
         self.deviation_s += (abs(error_s) - self.deviation_s) / 4
 
     def fresh(self, now_s: float) -> bool:
-        """Whether a new request may be sent at once."""
+        """Return whether the session was active recently enough to send a request without a new hello."""
         return self.session != 0 and now_s - self.heard_s < HELLO_IDLE_S
 
 
 class OutCall:
-    """A call without an answer. ``bound``: the request was sent, so it may have run."""
+    """An outgoing call that awaits its reply. ``bound`` is set once the request was sent, so that it may have run."""
 
     __slots__ = (
         "at_work",
@@ -158,7 +162,7 @@ class OutCall:
         self.attempts_left = attempts
         self.sends = 0
         self.bound = False
-        self.at_work = False  # the callee has reported that it is at work
+        self.at_work = False  # the callee has reported that it is still working on the request
         self.done = False
         self.passive = False
         self.patience_s: float | None = None
@@ -168,17 +172,17 @@ class OutCall:
         self.wait_s = 0.0
         self.due_s = 0.0
         self.payload: Any = None
-        """An object of the driver: what to send, and where to report the answer."""
+        """Opaque data of the driver: the frame to send, and where to report the reply."""
 
     def ends_s(self) -> float:
-        """When this call ends without an answer: at its deadline, or when its patience ends."""
+        """Return when this call times out: at its deadline, or earlier if the callee is silent for ``patience_s``."""
         if self.patience_s is None or (self.bound and not self.repeatable):
             return self.deadline_s
         return min(self.deadline_s, max(self.start_s, self.conversation.arriving_s) + self.patience_s)
 
 
 class Caller:
-    """The calling side of one endpoint."""
+    """The client-side state machine of at-most-once RPC: tracks an endpoint's outgoing calls and their retries."""
 
     def __init__(self, limits: CallLimits, rng: Rng, pace: Pace | None = None) -> None:
         self._limits = limits
@@ -194,20 +198,20 @@ class Caller:
         return len(self._calls)
 
     def outstanding(self) -> list[OutCall]:
-        """All calls that have not ended, oldest first."""
+        """Return all pending calls, oldest first."""
         return list(self._calls.values())
 
     def get(self, request_id: int) -> OutCall | None:
         return self._calls.get(request_id)
 
     def new_id(self) -> int:
-        """An id that no other message of this incarnation of the endpoint has."""
-        found = self._next_id
+        """Return a new request id, unique within this incarnation of the endpoint."""
+        request_id = self._next_id
         self._next_id += 1
-        return found
+        return request_id
 
     def acknowledged_below(self, conversation: Conversation) -> int:
-        """The caller awaits no answers from this callee to requests below this id."""
+        """Return the cumulative acknowledgement for a callee: no reply to a request below this id is awaited."""
         for first in conversation.calls:
             return first
         return self._next_id
@@ -224,12 +228,11 @@ class Caller:
         patience_s: float | None = None,
         repeatable: bool = False,
     ) -> tuple[OutCall, int]:
-        """A new call and what to do first: SEND or HELLO. ``size_bytes``: what a passive one holds in memory.
+        """Register a new call, and return it with the driver's first action, SEND or HELLO.
 
-        ``patience_s``, ``repeatable``: see *Patience* above.
-
-        The driver must report each SEND that it carries out with :meth:`sent`. Raises :class:`Unavailable` when too
-        many calls are in flight.
+        ``size_bytes`` is the memory that a passive (redirected) call holds. For ``patience_s`` and ``repeatable``, see
+        *Patience* in the module docstring. The driver must report each SEND that it performs with :meth:`sent`. Raises
+        :class:`Unavailable` if too many calls are in flight.
         """
         if passive:
             if self._passive >= PASSIVE_MAX or self._passive_bytes + size_bytes > PASSIVE_SIZE_BYTES_MAX:
@@ -251,13 +254,13 @@ class Caller:
         return call, self._action(call, now_s)
 
     def sent(self, call: OutCall) -> None:
-        """The request is sent now. It is bound to the incarnation and the session of the callee."""
+        """Record that the request is being sent, which binds it to the callee's current incarnation and session."""
         call.bound = True
         call.sends += 1
         call.attempts_left -= 1
 
     def end(self, call: OutCall) -> None:
-        """The caller no longer waits for this call."""
+        """Stop tracking a call that is no longer awaited. Does nothing if it has already ended."""
         if not call.done:
             call.done = True
             if call.passive:
@@ -267,7 +270,7 @@ class Caller:
             call.conversation.calls.pop(call.id, None)
 
     def answered(self, request_id: int, now_s: float) -> OutCall | None:
-        """The call that this answer ends; None if it has ended already (a duplicate answer, or a late one)."""
+        """End and return the call that a reply belongs to. Return None for a duplicate or late reply."""
         call = self._calls.get(request_id)
         if call is None or not call.bound or call.passive:
             return None
@@ -276,7 +279,7 @@ class Caller:
         return call
 
     def working(self, request_id: int, now_s: float) -> None:
-        """The callee is working on the request: this attempt does not count, and the next one is later."""
+        """Handle the callee's report that it is still working: do not count this attempt, and delay the next."""
         call = self._calls.get(request_id)
         if call is not None and not call.passive:
             call.at_work = True
@@ -285,25 +288,25 @@ class Caller:
 
     @property
     def hello_wait_s(self) -> float:
-        """After this time a hello is repeated."""
+        """The interval, in seconds, after which an unanswered hello is retransmitted."""
         return self._limits.attempt_timeout_s / 2
 
     def greeting(self, conversation: Conversation, now_s: float) -> int:
-        """The id of the hello to send now; 0 if one was sent a moment ago."""
+        """Return the id of the hello to send now, or 0 if the last hello was sent too recently."""
         if now_s - conversation.hello_s < self.hello_wait_s:
             return 0
         conversation.hello_s = now_s
-        # Repeat the same id until it is answered. With a new id each time, a slow link would never answer the latest
-        # one.
+        # Reuse the id until the hello is answered. With a new id each time, replies on a slow link would never match
+        # the latest one.
         conversation.hello_id = conversation.hello_id or self.new_id()
         return conversation.hello_id
 
     def greeted(
         self, conversation: Conversation, hello_id: int, incarnation: int, session: int, now_s: float
     ) -> tuple[list[OutCall], list[OutCall]]:
-        """A hello was answered. Returns the calls that were lost with a former session, and those to SEND now.
+        """Handle the reply to a hello. Return the calls lost with the previous session, and the calls to send now.
 
-        Answers to earlier hellos are ignored.
+        Replies to earlier hellos are ignored.
         """
         if hello_id != conversation.hello_id or incarnation != conversation.incarnation:
             return [], []
@@ -315,14 +318,14 @@ class Caller:
         return lost, [call for call in conversation.calls.values() if not call.bound]
 
     def met(self, conversation: Conversation, incarnation: int) -> list[OutCall]:
-        """The peer has this incarnation. Returns the calls that were lost with a former one, which end as Forgotten."""
+        """Record the callee's incarnation. Return the calls lost with the previous one, which fail as Forgotten."""
         if incarnation == conversation.incarnation:
             return []
         conversation.incarnation = incarnation
         return self.lost(conversation)
 
     def lost(self, conversation: Conversation) -> list[OutCall]:
-        """The callee no longer knows this session. Returns the calls that were bound to it, which end as Forgotten."""
+        """Handle the callee's loss of the session. End and return the calls bound to it, which fail as Forgotten."""
         conversation.session = 0
         ended = [call for call in conversation.calls.values() if call.bound]
         for call in ended:
@@ -330,11 +333,11 @@ class Caller:
         return ended
 
     def nudge(self, call: OutCall, now_s: float) -> int:
-        """The source of a redirected request asks again. Returns what to do."""
+        """Return the action for a redirected call whose original caller has retransmitted its request."""
         return WAIT if call.done else self._action(call, now_s)
 
     def next_due_s(self) -> float | None:
-        """When to call :meth:`due` next."""
+        """Return the time at which :meth:`due` must be called next, or None if no call is pending."""
         heap = self._due
         while heap:
             when, request_id = heap[0]
@@ -345,7 +348,7 @@ class Caller:
         return None
 
     def due(self, now_s: float) -> list[tuple[int, OutCall]]:
-        """What to do now: (SEND, HELLO or TIMEOUT, call). A call that timed out has ended."""
+        """Return ``(SEND, HELLO or TIMEOUT, call)`` for each call whose timer has expired. TIMEOUT ends the call."""
         effects = []
         while (when := self.next_due_s()) is not None and when <= now_s:
             call = self._calls[heapq.heappop(self._due)[1]]
@@ -362,7 +365,7 @@ class Caller:
         return effects
 
     def _action(self, call: OutCall, now_s: float) -> int:
-        # A request remains bound to its session. If the session were lost, the call would have ended.
+        # A request stays bound to its session. If the session had been lost, the call would have ended.
         return SEND if call.bound or call.conversation.fresh(now_s) else HELLO
 
     def _first_wait_s(self, conversation: Conversation) -> float:
@@ -385,7 +388,7 @@ class Caller:
 
 
 class Shelf:
-    """The kept answers of all sessions, in the order of completion, with a common limit of bytes."""
+    """Tracks the cached replies of all sessions in order of completion, and enforces their common size limit."""
 
     __slots__ = ("_order", "size_bytes")
 
@@ -402,7 +405,10 @@ class Shelf:
         self.size_bytes -= size_bytes
 
     def shrink(self, latest: Session) -> None:
-        """Evict the oldest answers while there are too many bytes, but not the latest answer of ``latest``."""
+        """Evict the oldest replies until the cache is within its size limit, sparing the reply just added.
+
+        ``latest`` is the session of that reply. If it holds more than its share, its own replies are evicted first.
+        """
         while self.size_bytes > ANSWERS_SIZE_BYTES_MAX and len(self._order) > 1:
             if len(latest.done) > 1 and latest.size_bytes > ANSWERS_SHARE_MAX * ANSWERS_SIZE_BYTES_MAX:
                 latest.evict(next(iter(latest.done)))
@@ -412,7 +418,7 @@ class Shelf:
 
 
 class Session:
-    """What a callee remembers of one incarnation of a caller."""
+    """A callee's duplicate-detection state for one incarnation of a caller: running requests and cached replies."""
 
     __slots__ = (
         "_ids",
@@ -433,12 +439,12 @@ class Session:
         self.evicted_below = 0
         self.closed = False
         self.running: dict[int, None] = {}
-        self.done: dict[int, tuple[Any, int]] = {}  # id -> (answer, its size), in the order of completion
+        self.done: dict[int, tuple[Any, int]] = {}  # request id -> (reply, size), in order of completion
         self._ids: list[int] = []  # a heap of the ids in ``done``, for acknowledgements
         self._shelf = shelf
 
     def acknowledge(self, below: int) -> Iterator[Any]:
-        """Remove and return the answers that the caller has received."""
+        """Remove and yield the cached replies to requests with ids below ``below``, which the caller acknowledged."""
         self.acknowledged = below
         while self._ids and self._ids[0] < below:
             request_id = heapq.heappop(self._ids)
@@ -446,7 +452,7 @@ class Session:
                 yield self._remove(request_id)
 
     def keep(self, request_id: int, answer: Any, size_bytes: int, kept_max: int) -> None:
-        """Keep an answer until it is acknowledged. Evict the oldest while there are too many."""
+        """Cache a reply until it is acknowledged, and evict the oldest replies if there are too many."""
         if request_id < self.acknowledged or self.closed:
             return
         self.done[request_id] = (answer, size_bytes)
@@ -460,16 +466,16 @@ class Session:
 
     @property
     def size_bytes(self) -> int:
-        """Memory of its kept answers. Counted only if there is no room."""
+        """Total size of this session's cached replies. It is recomputed, so use it only when the cache is full."""
         return sum(size_bytes for _, size_bytes in self.done.values())
 
     def evict(self, request_id: int) -> None:
-        """Evict an answer for which the caller may still ask."""
+        """Evict an unacknowledged reply. A retransmission of its request is then rejected as forgotten."""
         self._remove(request_id)
         self.evicted_below = max(self.evicted_below, request_id + 1)
 
     def close(self) -> None:
-        """The caller was forgotten, or has restarted."""
+        """Close the session and drop its cached replies, because the caller was evicted or has restarted."""
         self.closed = True
         for request_id in tuple(self.done):
             self._remove(request_id)
@@ -481,7 +487,7 @@ class Session:
 
 
 class Callee:
-    """The answering side of one endpoint: callers, running requests and kept answers."""
+    """The server-side state machine of at-most-once RPC: tracks sessions, running requests and cached replies."""
 
     def __init__(self, limits: CallLimits) -> None:
         self._kept_max = limits.answers_kept_max
@@ -489,18 +495,18 @@ class Callee:
         self._last_session = 0
         self._shelf = Shelf()
         self.released: list[Any] = []
-        """Answers that the callers have acknowledged since the driver last emptied this list."""
+        """Cached replies that callers have acknowledged since the driver last emptied this list."""
 
     @property
     def kept_bytes(self) -> int:
-        """Memory of all kept answers."""
+        """Total size of all cached replies, in bytes."""
         return self._shelf.size_bytes
 
     def session(self, name: str) -> Session | None:
         return self._sessions.get(name)
 
     def hello(self, name: str, incarnation: int) -> int:
-        """A caller says hello. Returns the number of its session. The driver drops hellos of former incarnations."""
+        """Handle a caller's hello and return its session number. The driver drops hellos from old incarnations."""
         session = self._sessions.get(name)
         if session is None or session.incarnation != incarnation:
             self.forget(name)
@@ -509,7 +515,7 @@ class Callee:
         return session.number
 
     def forget(self, name: str) -> None:
-        """Forget a caller to make room. Its requests are refused until it says hello again."""
+        """Evict a caller's session. Its requests are rejected until it sends a new hello."""
         session = self._sessions.pop(name, None)
         if session is not None:
             session.close()
@@ -517,10 +523,13 @@ class Callee:
     def request(
         self, session: Session | None, number: int, request_id: int, acknowledged_below: int, *, poke: bool = False
     ) -> int:
-        """A request arrived for session ``number`` (of this incarnation). Returns what to do with it:
+        """Decide what to do with a request that names the session ``number`` of this incarnation. Return one of:
 
-        RUN (then :meth:`finish` is due), WORKING, RESEND (:meth:`kept`), DROP, REFUSE (the session is gone), FORGOTTEN
-        (the record of this request is gone), or UNSEEN for a poke.
+        * RUN: the request is new; run it and then call :meth:`finish`.
+        * WORKING: it is still running. RESEND: it has finished; resend the reply from :meth:`kept`.
+        * DROP: it was already acknowledged, or the caller has too many running requests.
+        * REFUSE: the session is gone. FORGOTTEN: the request's record was evicted.
+        * UNSEEN: this is a poke (a retry without a body) for a request that has not arrived.
         """
         if session is None or session.number != number:
             return REFUSE
@@ -542,12 +551,12 @@ class Callee:
         return RUN
 
     def finish(self, session: Session, request_id: int, answer: Any, size_bytes: int) -> bool:
-        """The request has run. Returns False if the caller no longer waits for its answer."""
+        """Cache the reply to a finished request. Return False if the caller no longer waits for it."""
         del session.running[request_id]
         session.keep(request_id, answer, size_bytes, self._kept_max)
         return request_id >= session.acknowledged
 
     def kept(self, session: Session, request_id: int) -> Any:
-        """The answer of a request that must be answered again (RESEND); None for any other."""
-        found = session.done.get(request_id)
-        return None if found is None else found[0]
+        """Return the cached reply to a request, or None if there is none."""
+        cached = session.done.get(request_id)
+        return None if cached is None else cached[0]

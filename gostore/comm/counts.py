@@ -1,4 +1,4 @@
-"""What an endpoint counts."""
+"""The traffic and error counters of an endpoint."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import defaultdict
 
 
 class Traffic:
-    """What went one way over one transport."""
+    """Counts the packets, bytes and frames in one direction over one transport."""
 
     __slots__ = ("frames", "packets", "size_bytes")
 
@@ -14,14 +14,14 @@ class Traffic:
         self.packets = self.size_bytes = self.frames = 0
 
     def add(self, size_bytes: int, frames: int) -> None:
-        """One more packet."""
+        """Count one packet of ``size_bytes`` that contains ``frames`` frames."""
         self.packets += 1
         self.size_bytes += size_bytes
         self.frames += frames
 
 
 class Counts:
-    """Since the start: the packets, and ``others`` by name."""
+    """An endpoint's counters since startup: traffic per direction and transport, and ``others`` by name."""
 
     __slots__ = ("others", "received_tcp", "received_udp", "sent_tcp", "sent_udp")
 
@@ -31,14 +31,14 @@ class Counts:
         self.others: defaultdict[str, int] = defaultdict(int)
 
     def by_name(self) -> dict[str, int]:
-        """All of them, sorted. What has not happened yet is left out."""
-        found = dict(self.others)
-        for way, transport, traffic in (
+        """Return all counters, sorted by name. Counters that were never incremented are omitted."""
+        counters = dict(self.others)
+        for direction, transport, traffic in (
             ("sent", "udp", self.sent_udp), ("sent", "tcp", self.sent_tcp),
             ("received", "udp", self.received_udp), ("received", "tcp", self.received_tcp),
         ):  # fmt: skip
             if traffic.packets:
-                found[f"{way}_packets_{transport}"] = traffic.packets
-                found[f"{way}_bytes_{transport}"] = traffic.size_bytes
-                found[f"{way}_frames"] = found.get(f"{way}_frames", 0) + traffic.frames
-        return dict(sorted(found.items()))
+                counters[f"{direction}_packets_{transport}"] = traffic.packets
+                counters[f"{direction}_bytes_{transport}"] = traffic.size_bytes
+                counters[f"{direction}_frames"] = counters.get(f"{direction}_frames", 0) + traffic.frames
+        return dict(sorted(counters.items()))

@@ -1,8 +1,8 @@
-"""Cuts the byte stream of a connection into packets, which lie where the kernel wrote them.
+"""Splits the byte stream of a TCP connection into length-prefixed packets, usually without copying them.
 
-Memory that is new costs more than a copy into it, as the kernel must clear every page. So all connections of a
-thread read into one place (:attr:`Buffers.common`), and what came is used before the next one reads. Only a packet of
-which a part is missing gets memory of its own; that of large ones is used again.
+Allocating fresh memory costs more than copying into it, because the kernel must zero every page. All connections of a
+thread therefore read into one buffer (:attr:`Buffers.common`), whose contents are consumed before the next read. Only
+an incomplete packet gets a separate buffer, and large buffers are reused.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from typing import Final
 
 from gostore.comm.wire import LENGTH_PREFIX_SIZE_BYTES, ProtocolError
 
-# What is read at once, of small packets.
+# Size of the shared read buffer, and so the most that one read of small packets returns.
 COMMON_SIZE_BYTES: Final = 256 * 1024
-# Smaller buffers come from memory that the process has; larger ones are rare. Sizes are multiples of the first, so that
-# one buffer fits many packets.
+# Only buffers in this size range are pooled: smaller ones come from memory that the process already has, and larger
+# ones are rare. Sizes are rounded up to multiples of the minimum, so that one buffer fits many packet sizes.
 KEPT_SIZE_BYTES_MIN: Final = 128 * 1024
 KEPT_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 KEPT_MAX: Final = 4
@@ -28,7 +28,7 @@ _here = threading.local()
 
 
 class Buffers:
-    """Where one endpoint's connections read to, on its loop."""
+    """A pool of read buffers for the connections of one endpoint. Use it only on the endpoint's event loop."""
 
     __slots__ = ("_kept",)
 
@@ -37,14 +37,14 @@ class Buffers:
 
     @property
     def common(self) -> memoryview:
-        """One for each thread, as a simulation runs many endpoints in one."""
-        found: memoryview | None = getattr(_here, "common", None)
-        if found is None:
-            found = _here.common = memoryview(bytearray(COMMON_SIZE_BYTES))
-        return found
+        """The shared read buffer. It is per thread, not per endpoint, because a simulation runs many endpoints."""
+        buffer: memoryview | None = getattr(_here, "common", None)
+        if buffer is None:
+            buffer = _here.common = memoryview(bytearray(COMMON_SIZE_BYTES))
+        return buffer
 
     def take(self, size: int) -> memoryview:
-        """A buffer of at least ``size`` bytes."""
+        """Return a buffer of at least ``size`` bytes, from the pool if possible."""
         if size < KEPT_SIZE_BYTES_MIN:
             return memoryview(bytearray(size))
         for index, buffer in enumerate(self._kept):
@@ -59,10 +59,11 @@ class Buffers:
 
 
 class StreamDecoder:
-    """The packets of one connection. ``limit`` bounds their size; raise it once the peer has proved itself.
+    """Extracts the packets from the byte stream of one connection.
 
-    Write what arrives to :meth:`room`, and tell :meth:`filled`. Then :meth:`next` gives the packets that are complete,
-    and must be called until it gives None. Each can be read until any decoder of this thread is used again.
+    Write incoming bytes into :meth:`room` and report their number to :meth:`filled`. Then call :meth:`next` until it
+    returns None. A returned packet is valid only until any decoder in this thread is used again. ``limit`` is the
+    maximum packet size; raise it once the peer is authenticated.
     """
 
     __slots__ = ("_at", "_begun", "_buffers", "_data", "_end", "_failed", "_prefix", "limit")
@@ -70,15 +71,15 @@ class StreamDecoder:
     def __init__(self, limit: int, buffers: Buffers) -> None:
         self.limit = limit
         self._buffers = buffers
-        self._data = _NOTHING  # what has come and was not looked at
-        self._prefix = b""  # the first bytes of a length
-        self._begun: memoryview | None = None  # the packet that is incomplete: it is there up to `_at`, of `_end` bytes
+        self._data = _NOTHING  # received bytes that have not been parsed yet
+        self._prefix = b""  # the first bytes of an incomplete length prefix
+        self._begun: memoryview | None = None  # buffer of an incomplete packet; `_at` of its `_end` bytes have arrived
         self._at = self._end = 0
         self._failed = False
 
     @property
     def missing(self) -> int:
-        """Bytes until the packet that has begun to arrive is complete; 0 between two packets."""
+        """Number of bytes still needed to complete the current packet; 0 between packets."""
         return self._end - self._at
 
     def room(self) -> memoryview:
@@ -89,7 +90,7 @@ class StreamDecoder:
         return common[size:]
 
     def filled(self, size: int) -> None:
-        """So many bytes were written to the start of :meth:`room`."""
+        """Record that ``size`` bytes were written to the start of the buffer from :meth:`room`."""
         if self._begun is not None:
             self._at += size
         else:
@@ -97,7 +98,10 @@ class StreamDecoder:
             self._prefix = b""
 
     def next(self) -> memoryview | None:
-        """The next whole packet, or None. Raises :class:`ProtocolError` (oversized): then the stream is lost."""
+        """Return the next complete packet, or None if more bytes are needed.
+
+        Raises :class:`ProtocolError` (oversized) for a packet above ``limit``; the stream is then unusable.
+        """
         if self._failed:
             raise ProtocolError("oversized")
         if self._begun is not None:
@@ -123,5 +127,5 @@ class StreamDecoder:
 
     def _complete(self, packet: memoryview) -> memoryview:
         size, self._at, self._end, self._begun = self._end, 0, 0, None
-        self._buffers.give(packet)  # this packet is read before the next one takes a buffer
+        self._buffers.give(packet)  # safe, because this packet is consumed before the next one takes a buffer
         return packet[:size]

@@ -1,4 +1,4 @@
-"""Whom this endpoint knows: peers by name, where they are, and which life of theirs this is."""
+"""An endpoint's directory of peers: the address and current incarnation for each name."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from gostore.core.errors import Unavailable, Unreachable
 
 
 class Resolver(Protocol):
-    """Who knows the members' addresses."""
+    """Looks up a cluster member's address by its name."""
 
     def address(self, name: str, /) -> Address | None: ...
 
 
 class Directory:
-    """Peers are met in packets or looked up at the resolver; the latest news of either is where they are.
+    """Tracks an endpoint's peers, learning their addresses from incoming packets and from the resolver.
 
-    ``reborn(peer)`` is told when a peer turns out to live in a later incarnation, ``dismissed(peer)`` when its record
-    was dropped to make room.
+    The more recent of the two sources wins. ``reborn(peer)`` is called when a peer appears with a newer incarnation,
+    and ``dismissed(peer)`` when its record is evicted or forgotten.
     """
 
     def __init__(
@@ -34,7 +34,7 @@ class Directory:
     ) -> None:
         self.name = name
         self.me = Peer(name)
-        """The way to oneself, which never touches the network."""
+        """The peer record of this endpoint itself. Frames to it never touch the network."""
         self._resolver = resolver
         self._peers_max = peers_max
         self._peers = PeerTable(peers_max)
@@ -52,10 +52,10 @@ class Directory:
         return self.me if name == self.name else self._peers.by_name.get(name)
 
     def find(self, name: str) -> Peer:
-        """The peer to send to.
+        """Return the peer called ``name``, looking it up with the resolver if it is new.
 
-        Raises :class:`Unreachable` for a name that neither the resolver nor any packet made known, and
-        :class:`Unavailable` when there is no room for another peer.
+        Raises :class:`Unreachable` if neither the resolver nor any packet has supplied the name, and
+        :class:`Unavailable` if the peer table is full.
         """
         peer = self.get(name)
         if peer is None:
@@ -68,7 +68,10 @@ class Directory:
         return peer
 
     def meet(self, who: Identity) -> Peer | None:
-        """The record of a peer in this incarnation; None for a past incarnation, or when there is no room."""
+        """Return the record of a packet's sender, creating it or advancing its incarnation as needed.
+
+        Return None if ``who`` is an old incarnation or the peer table is full.
+        """
         if who.name == self.name:
             return self.me
         peer = self._peers.by_name.get(who.name)
@@ -82,7 +85,10 @@ class Directory:
         return peer if who.incarnation == peer.incarnation else None
 
     def heard(self, peer: Peer, packet: Packet, host: str, port: int, now_s: float) -> None:
-        """A packet came from ``host`` (by UDP: from ``port``, else 0): where and how its sender can be answered."""
+        """Update a peer's address, dialect and last-heard time from a packet that it sent.
+
+        ``host`` is the packet's source, and ``port`` its UDP source port, or 0 for TCP.
+        """
         peer.conversation.heard_s = now_s
         if peer.dialect is None or packet.dialect < peer.dialect:
             peer.dialect = packet.dialect
@@ -90,21 +96,21 @@ class Directory:
         if address.host:
             peer.address = address
             return
-        # It listens on all its interfaces and does not know by which name we reach it. Its packets may come from
-        # another port than it knows of, which a router has given them.
+        # The peer listens on all interfaces and does not know under which address we reach it. A NAT router may also
+        # have changed the source port of its packets.
         known = peer.address.udp_port if peer.address is not None and peer.address.host == host else 0
         address = Address(host, address.tcp_port, port or known or address.udp_port)
         if address != peer.address:
             peer.address = address
 
     def address_of(self, peer: Peer) -> Address | None:
-        """Where to send."""
-        known = self._resolver.address(peer.name) if peer.name else None
-        if known is not peer.resolved and known is not None:
-            # The members' list may have changed. (Had the peer moved and told us so first, it is still the old one.)
-            if known != peer.resolved:
-                peer.address = known
-            peer.resolved = known
+        """Return the address at which to reach ``peer``, adopting the resolver's address if that has changed."""
+        resolved = self._resolver.address(peer.name) if peer.name else None
+        if resolved is not peer.resolved and resolved is not None:
+            # Adopt the resolver's address only if it changed: it may lag behind a move that a packet has shown.
+            if resolved != peer.resolved:
+                peer.address = resolved
+            peer.resolved = resolved
         return peer.address
 
     def forget(self, name: str) -> Peer | None:

@@ -1,4 +1,4 @@
-"""Running remote functions: routes, bounds on concurrency, and what an exception becomes."""
+"""Dispatches requests to remote functions: routing, concurrency limits, and conversion of exceptions to replies."""
 
 from __future__ import annotations
 
@@ -28,19 +28,22 @@ from gostore.env import Env
 if TYPE_CHECKING:
     from gostore.comm.endpoint import Endpoint
 
-# Requests of one service that run at a time, and that wait for it; more are answered as unavailable. Running handlers
-# may wait for calls to other nodes, so the first bound must be generous. Functions that never wait are not counted.
+# Maximum numbers of running and of queued requests per service; further requests fail with Unavailable. Handlers may
+# wait for calls to other nodes, so the first limit must be generous. Synchronous functions are not counted.
 RUNNING_MAX: Final = 1024
 WAITING_MAX: Final = 4096
-# What the requests of one service, running and waiting, hold in memory; beyond it they are answered as unavailable.
+# Maximum memory held by one service's running and queued requests; further requests fail with Unavailable.
 REQUESTS_SIZE_BYTES_MAX: Final = 512 * 1024 * 1024
 
-# Served by a node that is stopping, too: callers ping it meanwhile, and would give up what it is still answering.
+# The service that a stopping node still serves. Callers ping it, and would otherwise abandon their pending calls.
 SERVED_TO_THE_END: Final = "admin"
 
 
 class Answer:
-    """A response or an error, kept until the caller acknowledges it. ``serial``: the stream that it was written to."""
+    """A serialized response or error, cached until the caller acknowledges it.
+
+    ``serial`` identifies the stream that it was written to, or is 0.
+    """
 
     __slots__ = ("body", "data", "kind", "resends", "serial", "size_bytes")
 
@@ -62,7 +65,7 @@ def error_answer(error: GoStoreError) -> Answer:
 
 
 class Job:
-    """One request to run. ``session`` is None for a cast; ``origin`` is where the answer goes."""
+    """An incoming request or cast that is to be run. ``session`` is None for a cast; the reply goes to ``origin``."""
 
     __slots__ = ("cause", "deadline_s", "frame", "function", "origin", "runtime", "session", "session_number")
 
@@ -77,7 +80,7 @@ class Job:
 
 
 class Runtime:
-    """A registered service: how many of its requests run, which wait, and the bytes of both."""
+    """The runtime state of a registered service: its functions, its running and queued requests, and their size."""
 
     __slots__ = ("functions", "name", "requests", "running", "size_bytes", "waiting")
 
@@ -88,11 +91,11 @@ class Runtime:
         self.running = 0
         self.size_bytes = 0
         self.waiting: deque[tuple[Job, Context]] = deque()
-        """Each with the context in which it came: it must inherit nothing from the request that makes room for it."""
+        """Queued jobs, each with its own context, so that it inherits nothing from the job whose slot it takes."""
 
 
 class Dispatcher:
-    """Runs jobs, those that may wait as tasks of the node, and hands their answers on (see :meth:`bind`)."""
+    """Runs incoming requests and passes on their replies (see :meth:`bind`). Async handlers run as node tasks."""
 
     def __init__(self, env: Env, message_size_bytes_max: int, large_size_bytes: int, pace: Pace) -> None:
         self._env = env
@@ -102,11 +105,11 @@ class Dispatcher:
         self._runtimes: dict[str, Runtime] = {}
         self._routes: dict[bytes, tuple[Runtime, Function]] = {}
         self.at_once: dict[bytes, Function] = {}
-        """Route -> function that never waits."""
+        """The synchronous functions by route. They run immediately, without a task."""
         self.casts_failed = 0
         self._failures: dict[str, int] = {}
         self._finished: asyncio.Event | None = None
-        """Once the node is to stop: whether all that was begun is answered."""
+        """Created when the node starts to shut down, and set once all accepted requests have been answered."""
 
     def bind(
         self,
@@ -115,7 +118,10 @@ class Dispatcher:
         redirect: Callable[[Job, str], None],
         room: Callable[[Job], Awaitable[None]],
     ) -> None:
-        """``finish`` sends an answer and ``redirect`` forwards a request; ``room`` waits until a large one can go."""
+        """Connect the dispatcher to its endpoint.
+
+        ``finish`` sends a reply, ``redirect`` forwards a request, and ``room`` waits until a large reply can be sent.
+        """
         self._loop = asyncio.get_running_loop()
         self._endpoint = endpoint
         self._finish = finish
@@ -128,11 +134,11 @@ class Dispatcher:
 
     @property
     def requests(self) -> dict[str, int]:
-        """Requests that came in since the start, by service; casts are none."""
+        """Number of requests received since startup, by service. Casts are not counted."""
         return {name: runtime.requests for name, runtime in sorted(self._runtimes.items())}
 
     def register(self, service: object) -> None:
-        """Raises ``TypeError`` for what is no service and ``ValueError`` when its name is taken."""
+        """Add a service's routes. Raises ``TypeError`` if it is not a service and ``ValueError`` for a taken name."""
         name, functions = functions_of(service)
         if name in self._runtimes:
             raise ValueError(f"service {name!r} is registered twice at {self._env.name}")
@@ -143,12 +149,12 @@ class Dispatcher:
                 self.at_once[function.name.encode()] = function
 
     def start(self, job: Job) -> None:
-        """Run a job now or when there is room; what cannot run is answered at once."""
-        found = self._routes.get(job.frame.route)
-        if found is None:
+        """Run a job, or queue it if its service is at the concurrency limit. A job that cannot run fails at once."""
+        target = self._routes.get(job.frame.route)
+        if target is None:
             self.fail(job, self._unknown(job.frame.route))
             return
-        runtime, job.function = found
+        runtime, job.function = target
         if self._finished is not None and job.session is not None and self._may_refuse(runtime, job):
             self.fail(job, Unavailable(f"{self._env.name} is stopping: ask another node"))
             return
@@ -169,7 +175,7 @@ class Dispatcher:
             runtime.waiting.append((job, copy_context()))
 
     async def finish(self) -> None:
-        """Refuse new requests of other processes, and return when all that had come before are answered."""
+        """Reject new requests from other processes, and wait until all earlier ones have been answered."""
         self._finished = asyncio.Event()
         self._note_finished(self._finished)
         await self._finished.wait()
@@ -179,7 +185,7 @@ class Dispatcher:
             finished.set()
 
     def _may_refuse(self, runtime: Runtime, job: Job) -> bool:
-        """Its own requests are parts of what it has begun."""
+        """Return whether a stopping node may reject a job. Its own requests are part of work it has accepted."""
         return runtime.name != SERVED_TO_THE_END and job.origin.name != self._env.name
 
     def _unknown(self, route: bytes) -> GoStoreError:
@@ -195,7 +201,7 @@ class Dispatcher:
         job.runtime.running += 1
         try:
             self._env.tasks.start(self._run(job), name=job.function.name)
-        except RuntimeError:  # the node is stopping: no answer, the caller retries until its deadline
+        except RuntimeError:  # the node is stopping: send no reply; the caller retries until its deadline
             job.runtime.running -= 1
 
     async def _run(self, job: Job) -> None:
@@ -228,7 +234,7 @@ class Dispatcher:
             self._leave(job)
 
     def _run_at_once(self, job: Job) -> None:
-        """A function that never waits needs no task: it runs in the turn in which its frame came in."""
+        """Run a synchronous handler without a task, in the event loop iteration in which its frame arrived."""
         call = self._enter(job)
         if call is None:
             return
@@ -244,7 +250,7 @@ class Dispatcher:
             self._finish(job, answer)
 
     def run_cast(self, function: Function, frame: Frame, call: Call) -> None:
-        """The same for a cast, which needs no job unless it fails. Call it in a context of its own."""
+        """Run the synchronous handler of a cast, creating a :class:`Job` only if it fails. Call it in a new context."""
         current_call.set(call)
         try:
             function.run(call, *function.arguments(frame.body))
@@ -256,7 +262,7 @@ class Dispatcher:
             call.finished = True
 
     def _enter(self, job: Job) -> Call | None:
-        """What the handler gets; None when it is too late to begin."""
+        """Create the handler's :class:`Call` and make it current. If the deadline has passed, fail and return None."""
         if self._loop.time() >= job.deadline_s:
             self.fail(job, Unavailable(f"{job.function.name}: its deadline passed before it could start"))
             return None
@@ -278,7 +284,7 @@ class Dispatcher:
             self._note_finished(self._finished)
 
     def _failed(self, job: Job, error: Exception) -> Answer | None:
-        """What a handler's exception becomes; None: it was redirected, and another node answers."""
+        """Convert a handler's exception to an error reply. For a :class:`Redirect`, forward and return None."""
         if isinstance(error, Redirect):
             self._redirect(job, error.to)
             return None
@@ -292,8 +298,11 @@ class Dispatcher:
         return self._error(job, error)
 
     def _report(self, function: str, error: Exception) -> None:
-        """A defect of the function. All are logged; events tell the first, second, fourth, eighth...: a function that
-        always fails must not fill the journal."""
+        """Log an unexpected exception from a remote function.
+
+        Only the 1st, 2nd, 4th, 8th... failure is also published as an event, so that a function that always fails does
+        not flood the journal.
+        """
         self._env.log.error("%s failed", function, exc_info=error)
         count = self._failures[function] = self._failures.get(function, 0) + 1
         if not count & (count - 1):
@@ -304,7 +313,7 @@ class Dispatcher:
         try:
             answer = Answer(RESPONSE, wire.pack(value), data)
         except (TypeError, ValueError, OverflowError) as error:
-            raise InternalError(f"{job.function.name} returned what cannot be sent: {error}") from None
+            raise InternalError(f"{job.function.name} returned a value that cannot be serialized: {error}") from None
         if answer.size_bytes > self._size_max:
             raise TooLarge(
                 f"{job.function.name}: an answer of {answer.size_bytes} bytes; message_size_bytes_max allows "
@@ -320,5 +329,5 @@ class Dispatcher:
         return error_answer(error)
 
     def fail(self, job: Job, error: GoStoreError) -> None:
-        """Answer with an error."""
+        """Send ``error`` as the job's reply. For a cast, only count and log it."""
         self._finish(job, self._error(job, error))

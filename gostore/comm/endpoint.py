@@ -1,15 +1,16 @@
-"""An endpoint: calls, casts and their answers over UDP and TCP.
+"""The RPC endpoint, which sends and serves calls and one-way messages (casts) over UDP and TCP.
 
-The protocol is in ``wire`` (bytes) and ``calls`` (at most once, retries, deadlines); the modules here perform their
-effects on asyncio's standard transports, with one timer for all outstanding calls and no task per call.
+The protocol is defined in :mod:`gostore.comm.wire` (encoding) and :mod:`gostore.comm.calls` (at-most-once execution,
+retries, deadlines). The other modules of this package perform its effects on asyncio's standard transports, with one
+timer for all pending calls and no task per call.
 
-The way of a request::
+The path of a request::
 
     Endpoint.call -> Requests -> Outbox -> packet -> Receiver (tag, incarnation, replay window, faults)
         -> Answers (at most once) -> Dispatcher -> handler -> Answers -> Outbox -> packet -> Receiver -> Requests
 
-The answer goes to the *origin*, which is the source also when another node redirected the request. A call to oneself
-takes the same way, but for the packet.
+The reply goes to the *origin*, the original caller, even if another node redirected the request. A call to the endpoint
+itself takes the same path, but without packets.
 """
 
 from __future__ import annotations
@@ -76,13 +77,12 @@ CONTACTS_CACHED_MAX: Final = 4096
 
 
 class Endpoint:
-    """Makes calls and answers them, over UDP and TCP.
+    """The RPC endpoint of a node or client: makes calls and serves them, over UDP and TCP.
 
-    ``incarnation`` (at least 1) must rise with every start under the same name.
-
-    ``advertise``: the host by which others reach this endpoint; by default the one where it listens. ``client``: it is
-    answered on the connections that it opens, as a firewall may keep others from connecting to it.
-    ``epoch`` is the epoch of this node's view; it travels with every request (cls keeps it up to date).
+    ``incarnation`` is at least 1 and must increase with every start under the same name. ``advertise`` is the host at
+    which others reach this endpoint; it defaults to the listening host. A ``client`` endpoint receives replies on the
+    connections that it opens, because a firewall may block connections to it. ``epoch`` is the epoch of this node's
+    membership view. It is sent with every request, and the cluster service keeps it up to date.
     """
 
     def __init__(
@@ -141,19 +141,21 @@ class Endpoint:
     # Starting and stopping
 
     async def start(self) -> None:
-        """Bind and listen. Raises :class:`ConfigError` that names host and port when that is impossible."""
+        """Bind the sockets and listen. Raises :class:`ConfigError`, naming the host and port, if that fails."""
         self._loop = asyncio.get_running_loop()
         self._assemble()
         transport, datagrams = await self._listen()
         self._datagrams = datagrams
         host = self.address.host
         # A node that listens on all interfaces is answered at the source address of its packets.
-        shown = self._advertise or ("" if host in ALL else host)
-        identity = Identity(self.name, self.incarnation, Address(shown, self.address.tcp_port, self.address.udp_port))
+        advertised = self._advertise or ("" if host in ALL else host)
+        identity = Identity(
+            self.name, self.incarnation, Address(advertised, self.address.tcp_port, self.address.udp_port)
+        )
         self._outbox.open(transport, datagrams, identity)
         if not self._client:
-            known = self._advertise or self.env.own_address(host)
-            self.address = Address(known, self.address.tcp_port, self.address.udp_port)
+            own_host = self._advertise or self.env.own_address(host)
+            self.address = Address(own_host, self.address.tcp_port, self.address.udp_port)
         self._open_local(identity)
         self._receiver.resume()
         # Accept connections only now that requests can be answered.
@@ -198,7 +200,7 @@ class Endpoint:
 
     async def _listen(self) -> tuple[asyncio.DatagramTransport, Datagrams]:
         loop, host, sockets, receiver = self._loop, self.address.host, self.env.sockets, self._receiver
-        what, port = "tcp_port", self.address.tcp_port
+        setting, port = "tcp_port", self.address.tcp_port
         try:
             ip = await look_up(host)  # a name may have several addresses, and both sockets must use the same one
             if "tcp" in sockets:
@@ -207,35 +209,37 @@ class Endpoint:
                 where = {"host": ip, "port": port}
             server = await loop.create_server(receiver.make_inbound, start_serving=False, **where)
             self._server = server
-            what, port = "udp_port", self.address.udp_port
-            wanted: list[dict[str, Any]] = [{"local_addr": (ip, port)}]
+            setting, port = "udp_port", self.address.udp_port
+            candidates: list[dict[str, Any]] = [{"local_addr": (ip, port)}]
             if "udp" in sockets:
-                wanted = [{"sock": sockets["udp"]}]
+                candidates = [{"sock": sockets["udp"]}]
             elif not port and self.address.tcp_port:
-                wanted.insert(0, {"local_addr": (ip, self.address.tcp_port)})  # one port to open in a firewall
-            transport, datagrams = await self._listen_udp(wanted)
+                candidates.insert(
+                    0, {"local_addr": (ip, self.address.tcp_port)}
+                )  # same number as TCP: one firewall rule
+            transport, datagrams = await self._listen_udp(candidates)
         except OSError as error:
             if self._server is not None:
                 self._server.close()
                 await self._server.wait_closed()
             why = error.strerror or str(error)
-            raise ConfigError(f"host = {host!r}, {what} = {port}: cannot listen there: {why}") from None
+            raise ConfigError(f"host = {host!r}, {setting} = {port}: cannot listen there: {why}") from None
         tcp_port = server.sockets[0].getsockname()[1]
         self.address = Address(host, tcp_port, transport.get_extra_info("sockname")[1])
         return transport, datagrams
 
     async def _listen_udp(self, wanted: list[dict[str, Any]]) -> tuple[asyncio.DatagramTransport, Datagrams]:
-        """Listen at the first of these places that is free. Raises ``OSError`` if none is."""
+        """Bind a UDP socket to the first free address in ``wanted``. Raises ``OSError`` if none is free."""
         for at in wanted:
             try:
                 return await self._loop.create_datagram_endpoint(lambda: Datagrams(self._receiver.on_packet), **at)
             except OSError:
                 if at is wanted[-1]:
                     raise
-        raise AssertionError("there is a place")
+        raise AssertionError("the list of addresses is never empty")
 
     def _open_local(self, identity: Identity) -> None:
-        """The connection of this endpoint to itself: a peer that is always known, in the present incarnation."""
+        """Set up the loopback peer for calls to this endpoint itself, with a session that never needs a hello."""
         me, callee = self._directory.me, self._answers.callee
         number = callee.hello(self.name, self.incarnation)
         me.address = self.address
@@ -247,7 +251,7 @@ class Endpoint:
 
     @property
     def founding(self) -> int:
-        """The cluster of which this node is a member: see :class:`Outbox`."""
+        """The id that distinguishes this node's cluster from others with the same name and secret; 0 if none."""
         return self._outbox.founding
 
     @founding.setter
@@ -255,16 +259,16 @@ class Endpoint:
         self._outbox.founding = founding
 
     def is_foreign(self, name: str) -> bool:
-        """Whether this peer belongs to another cluster that was founded under the same name."""
+        """Return whether the peer ``name`` belongs to a different cluster with the same name."""
         peer = self._directory.get(name)
         return peer is not None and self._answers.comes_from_another_cluster(peer)
 
     async def finish(self) -> None:
-        """Refuse new requests as unavailable, and wait until all earlier ones are answered."""
+        """Reject new requests with ``Unavailable``, and wait until all earlier ones have been answered."""
         await self._dispatcher.finish()
 
     async def stop(self) -> None:
-        """Close everything. Outstanding calls end as unavailable. Handlers are tasks of the env, which ends them."""
+        """Close all sockets and fail pending calls with ``Unavailable``. The ``Env`` cancels running handlers."""
         if self._closed or self._datagrams is None:
             return
         self._closed = True
@@ -293,27 +297,27 @@ class Endpoint:
         self._dispatcher.register(service)
 
     def forget(self, name: str) -> None:
-        """A member has left: forget it. Calls to it end as forgotten, or as unreachable if they were never sent."""
+        """Forget a member that has left. Calls to it fail as ``Forgotten``, or as ``Unreachable`` if never sent."""
         peer = self._directory.forget(name)
         if peer is not None:
             for call in tuple(peer.conversation.calls.values()):
                 error = Forgotten if call.bound else Unreachable
-                self._requests.fail(call, error(f"{name} has left while {self._requests.describe(call)} was under way"))
+                self._requests.fail(call, error(f"{name} has left while {self._requests.describe(call)} was in flight"))
 
     def heard(self) -> dict[str, Address]:
-        """Peers that have sent anything to this endpoint: name -> address."""
+        """Return the address of every known peer, by name."""
         return {peer.name: peer.address for peer in self._directory if peer.address is not None}
 
     def statistics(self) -> dict[str, int]:
-        """Counters since the start (``dropped_<reason>``, ``sent_...``) and present figures, by name."""
-        found = self._outbox.counts.by_name()
-        found["icmp_errors"] = self._datagrams.errors if self._datagrams is not None else 0
-        found["casts_failed"] = self._dispatcher.casts_failed
-        found.update({f"requests_{name}": count for name, count in self._dispatcher.requests.items()})
-        found["calls_in_flight"] = len(self._requests.caller)
-        found["handlers_running"] = self._dispatcher.running
-        found["peers"] = len(self._directory)
-        return found
+        """Return the counters since startup (``dropped_<reason>``, ``sent_...``) and the current gauges, by name."""
+        values = self._outbox.counts.by_name()
+        values["icmp_errors"] = self._datagrams.errors if self._datagrams is not None else 0
+        values["casts_failed"] = self._dispatcher.casts_failed
+        values.update({f"requests_{name}": count for name, count in self._dispatcher.requests.items()})
+        values["calls_in_flight"] = len(self._requests.caller)
+        values["handlers_running"] = self._dispatcher.running
+        values["peers"] = len(self._directory)
+        return values
 
     # Calling
 
@@ -329,14 +333,15 @@ class Endpoint:
         patience_s: float | None = None,
         repeatable: bool = False,
     ) -> Reply:
-        """Ask ``to`` and wait for its answer. It runs there at most once per incarnation of the callee.
+        """Call a remote function on ``to`` and return its reply. It runs at most once per incarnation of the callee.
 
-        ``timeout_s``: until the deadline; by default what remains of the request being handled, or the configured
-        timeout. ``attempts``: how often the request is sent at most. ``patience_s``: end the call with a ``Timeout``
-        when the callee is silent for so long before the request could be sent; with ``repeatable`` afterwards, too,
-        unless its answer is arriving. Raises what the callee raised, and
-        :class:`Timeout`, :class:`Forgotten` (both may have happened), :class:`Unreachable` (unknown peer),
-        :class:`TooLarge`, :class:`Unavailable`.
+        ``timeout_s`` defaults to the time left for the request being handled, or else to the configured timeout.
+        ``attempts`` limits how often the request is sent. With ``patience_s``, the call fails with ``Timeout`` if the
+        callee is silent for that long before the request could be sent. With ``repeatable`` this also applies after it
+        was sent, unless the reply is arriving.
+
+        Raises the callee's error, :class:`Timeout` or :class:`Forgotten` (with both, the function may have run),
+        :class:`Unreachable` (unknown peer), :class:`TooLarge` or :class:`Unavailable`.
         """
         deadline_s = self._deadline(timeout_s)
         address: Address | None = None
@@ -380,10 +385,10 @@ class Endpoint:
         timeout_s: float | None = None,
         attempts: int | None = None,
     ) -> Reply:
-        """Ask several peers in turn until one answers. They share the time that is left.
+        """Call the peers in ``to`` in order until one replies, dividing the remaining time among them.
 
-        The next peer is asked only if the one before certainly did nothing and another may succeed: it is unreachable,
-        unavailable or no owner. Any other error is the answer. Raises the last of these errors.
+        The next peer is tried only after a definite ``Unreachable``, ``Unavailable``, ``NotOwner`` or ``Timeout``. Any
+        other error is raised at once. If every peer fails, the last error is raised.
         """
         deadline_s = self._deadline(timeout_s)
         last: GoStoreError = Unreachable(f"{service}.{function}: there is no node to ask")
@@ -406,12 +411,11 @@ class Endpoint:
         data: bytes | memoryview = b"",
         now: bool = False,
     ) -> None:
-        """Send a message without waiting: there is no answer and no retry, and no error if it does not arrive.
+        """Send a one-way message: there is no reply, no retry, and no error if it is lost.
 
-        ``now``: it does not wait for others of this turn of the loop, with which it could share a packet.
-
-        An address can be used only after a call to it, which finds out the name of the peer. Raises :class:`BadRequest`
-        for arguments that cannot be sent and :class:`TooLarge`.
+        With ``now``, the message is sent at once instead of being batched with the others of this event loop iteration.
+        ``to`` may be an address only after a call to that address has discovered the peer's name. Raises
+        :class:`BadRequest` if an argument cannot be serialized, and :class:`TooLarge`.
         """
         route = self._routes.get((service, function)) or self._route(service, function)
         frame = Frame(CAST, 0, route, self._pack(service, function, args), data)
@@ -434,7 +438,7 @@ class Endpoint:
             return None
 
     def flush(self) -> None:
-        """Send the messages of this turn of the loop now, instead of at its end."""
+        """Send the batched messages now, instead of at the end of this event loop iteration."""
         self._outbox.flush()
 
     def _deadline(self, timeout_s: float | None) -> float:
@@ -448,7 +452,7 @@ class Endpoint:
             deadline_s = handled.deadline_s
         else:
             deadline_s = now_s + timeout_s
-        if not deadline_s > now_s:  # also if it is no number
+        if not deadline_s > now_s:  # also true for NaN
             raise Timeout("no time is left for this call; it was not sent", definite=True)
         return deadline_s
 
@@ -467,7 +471,7 @@ class Endpoint:
             raise BadRequest(f"{service}.{function}: an argument cannot be sent: {error}") from None
 
     async def _writable(self, peer: Peer, deadline_s: float) -> None:
-        """Back-pressure: wait while the peer's stream has too many queued bytes."""
+        """Apply backpressure: wait while the peer's stream is congested. Raises ``Timeout`` at ``deadline_s``."""
         if peer.stream is not None and peer.stream.congested:
             try:
                 async with asyncio.timeout_at(deadline_s):
@@ -476,7 +480,7 @@ class Endpoint:
                 raise Timeout(f"{peer.name} takes no more data; the request was not sent", definite=True) from None
 
     async def _contact(self, address: Address, deadline_s: float) -> str:
-        """The name of the endpoint that listens at an address; over TCP if its UDP port is not known (0)."""
+        """Send a hello to ``address`` and return the name of the endpoint there. Uses TCP if the UDP port is 0."""
         if address == self.address:
             return self.name
         call = self._requests.start(Peer("", address), Frame(HELLO), deadline_s, None)
@@ -493,7 +497,7 @@ class Endpoint:
         return name
 
     def _on_opened(self, peer: Peer, stream: Stream) -> None:
-        """This endpoint is opening a connection to a peer."""
+        """Set up a new outgoing connection. A client also asks the peer to send its replies back on it."""
         stream.on_refused = lambda reason: self._on_refused(peer, reason)
         if not self._client:
             return
@@ -503,13 +507,13 @@ class Endpoint:
         self._outbox.send(peer, Frame(HELLO, BACK_ID, flags=flags), stream=True)
 
     def _on_lost(self, peer: Peer) -> None:
-        """A connection that carries answers has failed: open another one for the answers that are awaited."""
+        """Reconnect after the loss of a connection that carries replies, if any replies are still awaited."""
         if peer.name and peer.conversation.calls and not self._closed:
             self._loop.call_later(2 * RECONNECT_WAIT_S, self._outbox.connect, peer)
 
     def _on_refused(self, peer: Peer, reason: str) -> None:
-        """The peer cannot read this endpoint's packets: fail the calls that were not sent yet."""
-        what = {
+        """Fail the unsent calls to a peer that reported that it cannot read this endpoint's packets."""
+        explanation = {
             "tag": "the secret is wrong: it is not the one of the cluster there",
             "foreign": f"a cluster of another name is there, not {self._cluster!r}",
             "version": "another release of GoStore is there; run the same one on all nodes and clients",
@@ -519,7 +523,7 @@ class Endpoint:
         kind = Unreachable if peer.name else Unauthorized
         for call in tuple(peer.conversation.calls.values()):
             if not call.bound:
-                self._requests.fail(call, kind(f"{peer.name or peer.address}: {what}"))
+                self._requests.fail(call, kind(f"{peer.name or peer.address}: {explanation}"))
 
     def _refer(self, origin: Origin, error: GoStoreError) -> None:
         self._answers.refer(origin, error)
@@ -527,7 +531,7 @@ class Endpoint:
     # Receiving
 
     def _on_reborn(self, peer: Peer) -> None:
-        """The peer has restarted: requests to its former incarnation are lost."""
+        """Handle a peer's new incarnation: fail the calls that were sent to the previous one."""
         if peer.conversation.incarnation:  # otherwise this is the first contact
             self._outbox.discard(peer)
         self._requests.lose(self._requests.caller.met(peer.conversation, peer.incarnation), peer)
@@ -544,7 +548,7 @@ class Endpoint:
         env = self.env
         stamp = env.hlc.received(frame.stamp)
         if not env.events.messages or packet is self._my_packet:
-            if frame.kind == CAST:  # most are
+            if frame.kind == CAST:  # fast path: most frames are casts
                 self._answers.on_cast(peer, packet, frame, None)
             else:
                 self._handle(peer, packet, frame, None)
@@ -568,7 +572,7 @@ class Endpoint:
         elif kind == HELLO:
             self._answers.on_hello(peer, frame)
         elif packet.incarnation != self.incarnation:
-            # An answer to an earlier incarnation of this node, whose ids mean other calls.
+            # A reply to an earlier incarnation of this node, whose request ids refer to other calls.
             self._outbox.drop(peer.name, "stale", frame.size_bytes)
         elif kind in (RESPONSE, ERROR):
             self._requests.on_answer(peer, frame)

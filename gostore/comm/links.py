@@ -1,8 +1,9 @@
-"""Faults in the transport: loss, delay, duplicates, reordering and partitions, per peer and direction.
+"""Fault injection in the transport: loss, delay, duplication, reordering and partitions, per peer and direction.
 
-They act on frames, between the calls and the packets: after the replay window on the way in and before the packet's
-counter on the way out, so that an injected duplicate reaches the call table as a duplicate should. They need no
-privileges and exist in both worlds. On a stream a lost frame cuts the connection: TCP delivers everything or breaks.
+Faults act on frames, between the call layer and the packet layer: after the replay window on receipt, and before a
+packet gets its counter on sending. An injected duplicate therefore reaches the call layer's duplicate detection. Faults
+need no privileges and work in both real and simulated clusters. Losing a frame on a stream closes the connection,
+because TCP either delivers everything or breaks.
 """
 
 from __future__ import annotations
@@ -12,13 +13,13 @@ from typing import Final
 from gostore.core.errors import BadRequest
 from gostore.core.link_fault import NO_FAULT, LinkFault
 
-# Frames held back by delays at one endpoint; beyond, they are dropped.
+# Maximum number of frames that delay faults hold back at one endpoint; further frames are dropped.
 DELAYED_FRAMES_MAX: Final = 65_536
 DIRECTIONS: Final = ("out", "in", "both")
 
 
 class Links:
-    """The faults of one endpoint's links. Empty mappings cost the hot path one test each."""
+    """The faults injected on one endpoint's links, by peer. Without faults, each direction costs a single check."""
 
     __slots__ = ("incoming", "outgoing")
 
@@ -38,7 +39,7 @@ class Links:
                     faults[peer] = fault
 
     def clear(self, peer: str | None = None) -> None:
-        """End the faults of one link, or of all."""
+        """Remove the faults on the link to ``peer``, or on all links if it is None."""
         for faults in (self.outgoing, self.incoming):
             if peer is None:
                 faults.clear()

@@ -1,7 +1,7 @@
-"""The way out: frames -> faults -> packets -> datagrams and streams.
+"""The send path of an endpoint: frames -> injected faults -> packets -> datagrams and streams.
 
-Frames for one peer that are sent in one turn of the loop share packets. What does not fit a datagram goes over the
-peer's stream, which is connected when it is first needed and again when it broke.
+Frames sent to one peer in the same event loop iteration share packets. A frame too large for a datagram goes over the
+peer's TCP stream, which is connected on first use and reconnected after a failure.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from gostore.core.events import EventId
 from gostore.core.pace import Pace
 from gostore.env import Env
 
-# A connection that is not made in this time, or in so many delays of a busy machine, is given up.
+# The connect timeout: this many seconds, or DELAYS times the scheduling delay of a busy machine if that is longer.
 CONNECT_TIMEOUT_S: Final = 1.0
 DELAYS: Final = 4.0
-# After a failed or broken connection frames are dropped for this long, before the next is tried. Seconds.
+# After a connection fails, frames for it are dropped for this many seconds before the next attempt to connect.
 RECONNECT_WAIT_S: Final = 0.05
-# A host name is looked up again after this, and after this when that failed. Seconds.
+# Seconds for which a host name lookup is cached, and seconds until a failed lookup is retried.
 HOST_KNOWN_S: Final = 30.0
 LOOK_UP_AGAIN_S: Final = 1.0
 HOSTS_CACHED_MAX: Final = 4096
@@ -36,9 +36,10 @@ LOOPBACK: Final = ("127.0.0.1", "localhost", "::1")
 
 
 class Outbox:
-    """Sends frames for one endpoint. ``resolve`` gives a peer's address, ``local`` takes frames to oneself.
+    """Batches, encrypts and sends the frames of one endpoint.
 
-    ``opened(peer, stream)`` is told of each new stream, before anything but its preamble was sent on it.
+    ``resolve`` returns a peer's address, and ``local`` receives frames addressed to the endpoint itself.
+    ``opened(peer, stream)`` is called for each new stream, when only its preamble has been sent.
     """
 
     def __init__(
@@ -67,7 +68,7 @@ class Outbox:
         self._local = local
         self._loop = asyncio.get_running_loop()
         self._dirty: dict[Peer, None] = {}
-        self._flushing: asyncio.Handle | None = None  # while there are dirty ones
+        self._flushing: asyncio.Handle | None = None  # the scheduled flush, while any peer has queued frames
         self._streams: dict[int, Stream] = {}
         self._last_serial = 0
         self._last_link = 0
@@ -78,7 +79,10 @@ class Outbox:
         self._datagrams: Datagrams | None = None
         self.identity: Identity
         self.founding = 0
-        """Tells apart clusters that were founded under one name and secret; 0: none, or a client. A hello says it."""
+        """The id that distinguishes clusters created with the same name and secret; every hello carries it.
+
+        It is 0 for a client, and for a node that has no cluster yet.
+        """
         self.paused = False
         self.closed = False
         self.counts = Counts()
@@ -97,16 +101,16 @@ class Outbox:
         self.counts.others[what] += amount
 
     def drop(self, peer: str, reason: str, size_bytes: int, cause: EventId | None = None) -> None:
-        """Count and tell what does not arrive. ``cause``: the event of its send."""
+        """Count a dropped message and publish a ``drop`` event. ``cause`` is the id of its ``send`` event."""
         self.count(f"dropped_{reason}")
         if self._env.events.messages:
             self._env.events.publish("drop", cause=cause, peer=peer, reason=reason, bytes=size_bytes)
 
     def send(self, peer: Peer, frame: Frame, *, stream: bool = False, now: bool = False) -> int:
-        """Send a frame as soon as this turn of the loop ends; the serial of the stream it goes over, 0 for a datagram.
+        """Send a frame at the end of this event loop iteration. Return the stream's serial, or 0 for a datagram.
 
-        ``stream``: over the stream even when it is small, to keep its place behind what went there before. ``now``:
-        without waiting for the end of the turn.
+        ``stream`` forces even a small frame onto the stream, so that it stays behind earlier frames there. ``now``
+        sends the frame immediately.
         """
         env = self._env
         frame.stamp = env.hlc.sent()
@@ -120,7 +124,7 @@ class Outbox:
         if self.paused or self.closed:
             self.drop(peer.name, "paused" if self.paused else "closed", frame.size_bytes)
             return 0
-        # Counted whether or not anybody listens, so that listening changes no byte on the wire.
+        # Number frames even without event subscribers, so that observing a node changes no byte on the wire.
         self._sent_frames = frame.cause = self._sent_frames + 1
         if env.events.messages:
             self._publish(peer, frame, "tcp" if stream else "udp")
@@ -137,7 +141,7 @@ class Outbox:
             return serial
         if stream or not now:
             return self._enqueue(peer, frame, stream)
-        if peer.outbox:  # these go first
+        if peer.outbox:  # frames that are already queued go first
             self._enqueue(peer, frame, stream)
             self.flush()
         else:
@@ -146,18 +150,21 @@ class Outbox:
 
     @staticmethod
     def is_remote(peer: Peer) -> bool:
-        """Whether it is at another host. A client then needs its stream for everything: no datagram may get through."""
+        """Return whether ``peer`` is on another host. A client then uses only TCP, because UDP may be blocked."""
         return peer.address is not None and peer.address.host not in LOOPBACK
 
     def _measure(self, peer: Peer) -> None:
-        """Note what follows from a peer's address. Between hosts, no path should have to cut a datagram in pieces."""
+        """Recompute a peer's datagram capacity and UDP target from its address.
+
+        Datagrams to other hosts have a lower size limit, to avoid IP fragmentation.
+        """
         address = peer.measured = peer.address
-        here = address is not None and address.host in LOOPBACK
-        peer.room = (self._datagram_max if here else self._remote_max) - peer.overhead(self.identity)
+        is_local = address is not None and address.host in LOOPBACK
+        peer.room = (self._datagram_max if is_local else self._remote_max) - peer.overhead(self.identity)
         peer.target = (address.host, address.udp_port) if address is not None and _is_ip(address.host) else None
 
     def _id_of(self, frame: Frame) -> EventId:
-        """The event of this frame's latest send."""
+        """Return the event id of this frame's latest ``send`` event."""
         return (self._env.name, -frame.cause)
 
     def _publish(self, peer: Peer, frame: Frame, transport: str) -> None:
@@ -190,7 +197,7 @@ class Outbox:
         def release() -> None:
             self._delayed -= 1
             if self.closed or (bound is not None and bound != (peer.incarnation, peer.conversation.session)):
-                # Sent now it would be bound to another life of the peer, or another session.
+                # If sent now, the frame would be bound to another incarnation or session of the peer.
                 self.drop(peer.name, "stale", frame.size_bytes, self._id_of(frame))
             else:
                 self._enqueue(peer, frame, stream)
@@ -200,7 +207,7 @@ class Outbox:
         return 0
 
     def discard(self, peer: Peer) -> None:
-        """The peer was reborn, or is forgotten: what was on its way to it must not arrive in another session."""
+        """Drop everything queued for a restarted or forgotten peer, so that it cannot arrive in another session."""
         peer.outbox.clear()
         if peer.stream is not None:
             peer.stream.abort()
@@ -216,7 +223,7 @@ class Outbox:
         return 0
 
     def flush(self) -> None:
-        """Send now what would go when this turn of the loop ends."""
+        """Send the batched frames now, instead of at the end of this event loop iteration."""
         if self._flushing is not None:
             self._flushing.cancel()
             self._flush()
@@ -226,7 +233,7 @@ class Outbox:
         dirty, self._dirty = self._dirty, {}
         for peer in dirty:
             frames, peer.outbox = peer.outbox, []
-            if len(frames) == 1:  # it has room: else it would have gone over the stream
+            if len(frames) == 1:  # it fits, or it would have gone over the stream
                 self._send_datagram(peer, frames)
                 continue
             if peer.measured is not peer.address:
@@ -266,12 +273,12 @@ class Outbox:
         self.drop(peer.name, reason, sum(map(len, frames)))
 
     def _link(self, peer: Peer) -> int:
-        """Number a peer that gets its first packet."""
+        """Assign the next link number to a peer that gets its first packet. The number is part of the nonce."""
         self._last_link = peer.link = self._last_link + 1
         return peer.link
 
     def _seal(self, peer: Peer, parts: list[bytes | memoryview]) -> list[bytes | memoryview]:
-        """The next packet for a peer's stream."""
+        """Encrypt ``parts`` as the next packet of the peer's stream."""
         return self._codec.seal(
             self.identity, peer.encoded, peer.incarnation, peer.conversation.session, peer.next_on_stream(), parts,
             link=peer.link or self._link(peer), dialect=peer.dialect or 0,
@@ -290,7 +297,7 @@ class Outbox:
         return stream.serial
 
     def connect(self, peer: Peer) -> None:
-        """Open the peer's stream, should there be none, though there is nothing to send yet."""
+        """Open the peer's stream if it is not open, even though there is nothing to send yet."""
         if not self.closed and not self.paused:
             self._stream(peer)
 
@@ -324,30 +331,30 @@ class Outbox:
                 await self._loop.create_connection(lambda: stream, address.host, address.tcp_port)
                 connected = True
         except (OSError, TimeoutError):
-            self.count("connections_failed")  # the waiting calls send again
+            self.count("connections_failed")  # pending calls will retry
         finally:
             if not connected:
                 stream.abort()
 
     def _target(self, address: Address | None) -> tuple[str, int] | None:
-        """Where datagrams go that are for a host with a name."""
+        """Return the (IP address, UDP port) for an address with a host name, or None if it is not resolved yet."""
         host = None if address is None else self._host(address.host)
         return None if address is None or host is None else (host, address.udp_port)
 
     def _host(self, host: str) -> str | None:
-        """The IP address of a host name; None while it is being looked up, or when it cannot be."""
-        found = self._hosts.get(host)
-        if found is not None and found[1] > self._loop.time():
-            return found[0]
+        """Return the cached IP address of a host name, or None, and start a lookup if the cache entry has expired."""
+        cached = self._hosts.get(host)
+        if cached is not None and cached[1] > self._loop.time():
+            return cached[0]
         if len(self._hosts) >= HOSTS_CACHED_MAX:
             self._hosts.clear()
-        known = found[0] if found is not None else None
-        self._hosts[host] = (known, self._loop.time() + LOOK_UP_AGAIN_S)
+        stale_ip = cached[0] if cached is not None else None
+        self._hosts[host] = (stale_ip, self._loop.time() + LOOK_UP_AGAIN_S)
         try:
             self._env.tasks.start(self._look_up(host), name=f"look up {host}")
         except RuntimeError:  # the node is stopping
             pass
-        return known
+        return stale_ip
 
     async def _look_up(self, host: str) -> None:
         try:
@@ -357,11 +364,11 @@ class Outbox:
 
 
 async def look_up(host: str) -> str:
-    """The IP address of a host name, or of an address itself. Raises ``OSError``."""
+    """Resolve a host name to an IP address; an IP address is returned unchanged. Raises ``OSError``."""
     if _is_ip(host):
         return host
-    found = await asyncio.get_running_loop().getaddrinfo(host, None)
-    return str(found[0][4][0])
+    results = await asyncio.get_running_loop().getaddrinfo(host, None)
+    return str(results[0][4][0])
 
 
 @lru_cache(maxsize=HOSTS_CACHED_MAX)

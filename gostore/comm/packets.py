@@ -1,32 +1,34 @@
-"""Packets: frames for one peer, encrypted, and opened again.
+"""Packets: authenticated encryption of the frames for one peer, with replay protection.
 
 Theory of operation
 -------------------
-A *packet* goes from one endpoint to one peer and carries any number of frames (:mod:`gostore.comm.wire`)::
+A *packet* goes from one endpoint to one peer and carries any number of frames (:mod:`gostore.comm.wire`). To *seal* a
+packet is to encrypt and authenticate it; to *open* it is to verify and decrypt it. The layout, with sizes in bytes::
 
     version 1 | cipher 1 | cluster id 8 | salt 16 | link 4 | counter 8 | encrypted | tag 16
     encrypted: receiver incarnation 8 | session 4 | receiver length 1 | identity length 1
                | receiver name | identity (incarnation 8, TCP port 2, UDP port 2, name length 1, name, host) | frames
 
-*Keys.* Each start of an endpoint draws a *salt*, and its packets are sealed under HKDF-SHA256 (RFC 5869) of the
-cluster's secret with this salt. Anyone with the secret derives the same key from the first 26 bytes, which therefore
-need no protection of their own: with one of them changed the key is another.
+*Keys.* An endpoint generates a *salt* at each start, and derives its key from the cluster's secret and this salt with
+HKDF-SHA256 (RFC 5869). Anyone who has the secret derives the same key from a packet's first 26 bytes. These bytes need
+no separate authentication, because changing any of them changes the key.
 
-*Nonces.* AES-GCM (NIST SP 800-38D) and ChaCha20-Poly1305 (RFC 8439) fail when a nonce is used twice under one key. It
-is the number of the *link* (the sender counts the peers that it begins to talk to) and the *counter*, which rises with
-every packet to this peer; neither ever goes back. A later start has another salt, made from random bytes and from the
-incarnation, which rises with every start: one of the two would be enough.
+*Nonces.* AES-GCM (NIST SP 800-38D) and ChaCha20-Poly1305 (RFC 8439) are insecure if a nonce is used twice with one key.
+The nonce consists of the *link* number, which the sender assigns to each new peer, and a *counter* that increases with
+every packet to that peer. Neither ever decreases. After a restart the salt is different, because it is made from random
+bytes and from the incarnation; either would be enough.
 
-*Replays.* The *receiver's* name and incarnation are in the packet, so that what was meant for another node, or for an
-earlier life of this one, is recognised. *Session* is the number under which the receiver remembers the sender (see
-``calls``). :class:`ReplayWindow` refuses counters that it has seen, the classical sliding bitmap (RFC 4303 section
-3.4.3, RFC 6479). UDP overtakes TCP, so each has its own counter space: ``STREAM_BIT`` marks TCP's. A sender that knows
-an address and no name yet says hello without a receiver, each time on a new link: of these the receiver remembers the
-newest links, each with its last counter.
+*Replays.* A packet contains the *receiver's* name and incarnation, so a packet meant for another node or an earlier
+incarnation is recognised. *Session* is the number under which the receiver tracks the sender (see
+:mod:`gostore.comm.calls`). :class:`ReplayWindow` rejects counters that it has seen, using the usual sliding bitmap (RFC
+4303 section 3.4.3, RFC 6479). UDP packets can overtake TCP packets, so each transport has its own counters, and
+``STREAM_BIT`` marks those of TCP. A sender that knows only an address sends a hello without a receiver name, on a new
+link each time. The receiver remembers the last counter of each of the newest such links.
 
-*Dialects.* While the secret is changed, an endpoint understands packets under the former one, too, and speaks to each
-peer in the best dialect (0: the new secret) that the peer has shown to know. A peer may change its dialect at any
-packet. Each secret has a salt of its own, as a receiver remembers one key for each salt.
+*Secret rotation.* While the secret is being changed, an endpoint also accepts packets sealed with the previous secret.
+The *dialect* of a packet says which secret sealed it: 0 for the new one, 1 for the previous one. An endpoint sends to
+each peer in the newest dialect that the peer has used, and a peer may switch at any packet. Each secret has its own
+salt, because a receiver caches one key per salt.
 """
 
 from __future__ import annotations
@@ -56,7 +58,7 @@ STREAM_BIT: Final = 1 << 63
 REPLAY_WINDOW_PACKETS: Final = 1024
 _WINDOW_MASK: Final = (1 << REPLAY_WINDOW_PACKETS) - 1
 IDENTITIES_CACHED_MAX: Final = 8192
-# Keys of senders that have shown that they know the secret. Deriving one takes as long as opening a few packets.
+# Maximum number of cached keys of authenticated senders. Deriving a key takes as long as opening a few packets.
 KEYS_CACHED_MAX: Final = 8192
 
 AES_256_GCM: Final = 1
@@ -69,20 +71,20 @@ _ADDRESS: Final = struct.Struct(">QIBB")
 _SALT_SIZE_BYTES: Final = 16
 _SEALED_AT: Final = _HEAD.size + _NONCE.size
 PACKET_HEADER_SIZE_BYTES: Final = _SEALED_AT + _ADDRESS.size
-_PACKET_SIZE_BYTES_MIN: Final = 55  # of any version
-# With AES, a packet as large as this is encrypted part by part: joining them takes longer. Smaller ones are faster in
-# one call.
+_PACKET_SIZE_BYTES_MIN: Final = 55  # the minimum for every format version
+# With AES, packets of at least this size are encrypted part by part, because joining the parts takes longer. Smaller
+# packets are faster to encrypt in one call.
 IN_PARTS_FROM_BYTES: Final = 256 * 1024
-# Packets from this size on are decrypted into memory that is used again.
+# Packets of at least this size are decrypted into a reused buffer.
 LARGE_BYTES: Final = 16 * 1024
 SCRATCH_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class Codec:
-    """Seals and opens the packets of one cluster for one endpoint.
+    """Encrypts and decrypts the packets of one endpoint.
 
-    ``salt``: never the same for two starts with one secret. ``former_secret``: packets sealed with it are accepted,
-    too.
+    ``salt`` must differ between any two starts with the same secret. Packets sealed with ``former_secret`` are also
+    accepted.
     """
 
     def __init__(
@@ -98,11 +100,12 @@ class Codec:
         self._secrets = [secret.encode()] + ([former_secret.encode()] if former_secret else [])
         salts = [salt, blake2b(salt, digest_size=_SALT_SIZE_BYTES, person=b"former secret").digest()]
         self._heads = [
-            _HEAD.pack(VERSION, cipher, self._cluster_id, one) for one, _ in zip(salts, self._secrets, strict=False)
+            _HEAD.pack(VERSION, cipher, self._cluster_id, own_salt)
+            for own_salt, _ in zip(salts, self._secrets, strict=False)
         ]
-        known = list(zip(self._heads, self._secrets, strict=True))
-        self._keys = [self._key(head, secret) for head, secret in known]
-        self._in_parts = [AES(_derive(head, secret)) for head, secret in known] if cipher == AES_256_GCM else []
+        pairs = list(zip(self._heads, self._secrets, strict=True))
+        self._keys = [self._key(head, secret) for head, secret in pairs]
+        self._in_parts = [AES(_derive(head, secret)) for head, secret in pairs] if cipher == AES_256_GCM else []
         self._opened: dict[bytes, tuple[Any, int]] = {}
         self._scratch = memoryview(b"")
         self._identities: dict[bytes, Identity] = {}
@@ -119,7 +122,7 @@ class Codec:
         link: int = 0,
         dialect: int = 0,
     ) -> list[bytes | memoryview]:
-        """A packet around encoded frames, as parts to be sent one after the other.
+        """Encrypt encoded frames into a packet, and return it as buffers to be sent in order.
 
         No two packets may have the same ``link`` and ``counter``.
         """
@@ -134,7 +137,7 @@ class Codec:
         return [head, self._keys[dialect].encrypt(nonce, b"".join(plain), None)]
 
     def enclose(self, frame: Frame) -> Sized:
-        """A frame as it waits for its packet. Later changes of the frame do not affect it."""
+        """Encode a frame, including its data, for a later datagram. Later changes to the frame do not affect it."""
         encoded = frame.encode()
         return encoded + frame.data if frame.data else encoded
 
@@ -149,25 +152,25 @@ class Codec:
         link: int = 0,
         dialect: int = 0,
     ) -> bytes:
-        """:meth:`seal` in one piece, for frames from :meth:`enclose`."""
+        """Encrypt frames from :meth:`enclose` into one datagram. Like :meth:`seal`, but returns a single buffer."""
         return b"".join(self.seal(sender, receiver, incarnation, session, counter, frames, link=link, dialect=dialect))
 
     def open(self, packet: bytes | memoryview) -> Packet:
-        """Decrypt, check and take apart a packet. Raises :class:`ProtocolError`."""
+        """Authenticate, decrypt and parse a packet. Raises :class:`ProtocolError`."""
         head = bytes(packet[: _HEAD.size])
-        found = self._opened.get(head)
-        if found is None:
+        cached = self._opened.get(head)
+        if cached is None:
             return self._open_first(head, packet)
-        key, dialect = found
+        key, dialect = cached
         nonce = packet[_HEAD.size : _SEALED_AT]
         try:
             plain = self._decrypt(key, nonce, packet[_SEALED_AT:])
-        except (InvalidTag, ValueError):  # ValueError: a nonce that was cut
+        except (InvalidTag, ValueError):  # ValueError: the nonce is truncated
             raise ProtocolError("tag") from None
         return self._parse(plain, nonce, dialect)
 
     def _decrypt(self, key: Any, nonce: bytes | memoryview, sealed: bytes | memoryview) -> bytes | memoryview:
-        """The content, which must be read before the next packet is sealed or opened."""
+        """Return the plaintext, which is valid only until the next packet is sealed or opened."""
         if len(sealed) < LARGE_BYTES:
             small: bytes = key.decrypt(nonce, sealed, None)
             return small
@@ -181,7 +184,7 @@ class Codec:
         return plain
 
     def _open_first(self, head: bytes, packet: bytes | memoryview) -> Packet:
-        """The first packet of a sender: find its key, and keep it when it is right."""
+        """Open the first packet from a sender: derive its key, and cache the key if the packet is authentic."""
         if len(packet) < _PACKET_SIZE_BYTES_MIN:
             raise ProtocolError("truncated")
         if head[0] != VERSION:
@@ -198,7 +201,7 @@ class Codec:
                 plain = self._decrypt(key, nonce, packet[_SEALED_AT:])
             except (InvalidTag, ValueError):
                 continue
-            # Only now: packets of strangers must not push out keys that are in use.
+            # Cache only after authentication, so that forged packets cannot evict keys that are in use.
             if len(self._opened) >= KEYS_CACHED_MAX:
                 self._opened.clear()
             self._opened[head] = (key, dialect)
@@ -229,25 +232,26 @@ class Codec:
         return identity
 
     def _key(self, head: bytes, secret: bytes) -> Any:
-        """The cipher for packets that begin with ``head``, with the key of their sender."""
+        """Return the cipher, with the sender's key, for packets that begin with ``head``."""
         return _CIPHERS[head[1]](_derive(head, secret))
 
 
 def _derive(head: bytes, secret: bytes) -> bytes:
-    """The key of the sender whose packets begin with ``head``."""
+    """Derive the key of the sender whose packets begin with ``head``, using HKDF-SHA256."""
     derived = HKDF(SHA256(), 32, salt=head[-_SALT_SIZE_BYTES:], info=b"gostore packet" + head[:-_SALT_SIZE_BYTES])
     return derived.derive(secret)
 
 
 def make_salt(random_bytes: bytes, name: str, incarnation: int) -> bytes:
-    """The salt of one start of an endpoint; another one even if the random bytes came twice."""
+    """Return the salt for one start of an endpoint. It is unique even if the random bytes repeat."""
     return blake2b(b"%d %s" % (incarnation, name.encode()), key=random_bytes, digest_size=_SALT_SIZE_BYTES).digest()
 
 
 class ReplayWindow:
-    """Accepts every counter at most once, and none that lies ``REPLAY_WINDOW_PACKETS`` or more behind the newest.
+    """An anti-replay window that accepts each packet counter at most once (RFC 4303 section 3.4.3).
 
-    RFC 4303 section 3.4.3. Bit i of the map stands for the counter ``newest - i``.
+    Counters that are ``REPLAY_WINDOW_PACKETS`` or more behind the newest are rejected. Bit i of the bitmap stands for
+    the counter ``newest - i``.
     """
 
     __slots__ = ("_map", "_newest")
@@ -259,8 +263,8 @@ class ReplayWindow:
     def accept(self, counter: int) -> bool:
         ahead = counter - self._newest
         if ahead > 0:
-            kept = self._map << ahead if ahead < REPLAY_WINDOW_PACKETS else 0
-            self._map = (kept | 1) & _WINDOW_MASK
+            shifted = self._map << ahead if ahead < REPLAY_WINDOW_PACKETS else 0
+            self._map = (shifted | 1) & _WINDOW_MASK
             self._newest = counter
             return True
         if ahead <= -REPLAY_WINDOW_PACKETS:

@@ -1,4 +1,4 @@
-"""What an endpoint remembers of each peer, and the bounded table of peers."""
+"""An endpoint's per-peer state, and the bounded table of peers."""
 
 from __future__ import annotations
 
@@ -12,18 +12,20 @@ from gostore.comm.transport import Stream
 from gostore.comm.wire import TAG_SIZE_BYTES, Frame, Identity
 from gostore.core.address import Address
 
-# Casts that wait for the peer's hello; older ones, and more of them, are dropped. A single one may be larger.
+# Limits on the number, total size and age of casts that await a peer's reply to a hello. Above a limit, the oldest are
+# dropped. A single cast may exceed the size limit.
 CASTS_WAITING_MAX: Final = 1024
 CASTS_WAITING_BYTES_MAX: Final = 1024 * 1024
 CASTS_WAITING_S_MAX: Final = 1.0
-# Links on which a peer has greeted without our name that are remembered; older ones are refused.
+# For replay protection, remember this many links on which a peer sent a hello without our name. Older ones are
+# rejected.
 GREETING_LINKS_MAX: Final = 256
 
 NOWHERE: Final = Address("", 0, 0)
 
 
 class WaitingCasts:
-    """Messages to a peer that must say hello first, in order."""
+    """A bounded FIFO queue of casts that wait for the hello handshake with a peer to complete."""
 
     __slots__ = ("_frames", "_size_bytes")
 
@@ -35,7 +37,7 @@ class WaitingCasts:
         return len(self._frames)
 
     def add(self, frame: Frame, now_s: float) -> list[Frame]:
-        """Returns those that must make room."""
+        """Queue a cast, and return the older casts that were dropped to make room."""
         self._frames.append((now_s, frame))
         self._size_bytes += frame.size_bytes
         dropped = []
@@ -44,7 +46,7 @@ class WaitingCasts:
         return dropped
 
     def expired(self, now_s: float) -> list[Frame]:
-        """Takes out those that have waited for too long."""
+        """Remove and return the casts that have waited longer than ``CASTS_WAITING_S_MAX``."""
         late = []
         while self._frames and now_s - self._frames[0][0] > CASTS_WAITING_S_MAX:
             late.append(self._pop())
@@ -60,10 +62,11 @@ class WaitingCasts:
 
 
 class Peer:
-    """One peer, by name. ``incarnation`` is the highest it was met in, 0 before.
+    """An endpoint's state for one named peer: address, sessions, stream, packet counters and replay windows.
 
-    ``dialect``: the best in which it has sent anything in this incarnation, None before. ``link``: its number among all
-    that the sender has sent to, 0 before; see :mod:`gostore.comm.packets` for both.
+    ``incarnation`` is the highest one seen, or 0. ``dialect`` is the newest secret that the peer has used in this
+    incarnation, or None. ``link`` is the number assigned to the peer with its first packet, or 0.
+    :mod:`gostore.comm.packets` explains both.
     """
 
     __slots__ = (
@@ -94,53 +97,53 @@ class Peer:
         self.name = name
         self.encoded = name.encode()
         self.address = address
-        self.resolved: Address | None = None  # what the resolver said last
-        self.measured: Address | None = NOWHERE  # the address of which the next two speak
-        self.room = 0  # for the frames of a datagram, in bytes
-        self.target: tuple[str, int] | None = None  # of datagrams, if no name has to be looked up
+        self.resolved: Address | None = None  # the address that the resolver returned last
+        self.measured: Address | None = NOWHERE  # the address for which `room` and `target` were computed
+        self.room = 0  # bytes available for frames in one datagram
+        self.target: tuple[str, int] | None = None  # UDP destination, if the host is an IP address
         self.incarnation = 0
-        self.founding = 0  # what its last hello said, see Outbox.founding
+        self.founding = 0  # the founding id in its last hello; see Outbox.founding
         self.dialect: int | None = None
         self.link = 0
         self.conversation = Conversation(name)
         self.session: Session | None = None
-        self.outbox: list[Sized] = []  # frames of this turn of the loop, from Codec.enclose
+        self.outbox: list[Sized] = []  # frames batched in this event loop iteration, from Codec.enclose
         self.casts = WaitingCasts()
         self.stream: Stream | None = None
         self.stream_failed_s = float("-inf")
         self._datagrams, self._on_streams = counters
         self._windows = (ReplayWindow(), ReplayWindow())
-        self._greeted: dict[tuple[int, int], int] = {}  # (link, whether by stream) -> the last counter
+        self._greeted: dict[tuple[int, int], int] = {}  # (link, stream bit) -> the last counter
 
     def next_datagram(self) -> int:
-        """The counter of the next datagram."""
+        """Increment and return the packet counter for datagrams."""
         self._datagrams = counter = self._datagrams + 1
         return counter
 
     def next_on_stream(self) -> int:
-        """The counter of the next packet on a stream."""
+        """Increment and return the packet counter for streams, with ``STREAM_BIT`` set."""
         self._on_streams += 1
         return self._on_streams | STREAM_BIT
 
     def overhead(self, sender: Identity) -> int:
-        """What a packet from ``sender`` to this peer needs beside its frames, in bytes."""
+        """Return the bytes that a packet from ``sender`` to this peer needs in addition to its frames."""
         return PACKET_HEADER_SIZE_BYTES + len(self.encoded) + len(sender.encoded) + TAG_SIZE_BYTES
 
     @property
     def counters(self) -> tuple[int, int]:
-        """The last ones used, for packets and on streams."""
+        """The last packet counters used, as (datagrams, streams)."""
         return self._datagrams, self._on_streams
 
     def accept(self, counter: int) -> bool:
-        """Whether a packet with this counter is new."""
+        """Record a packet counter in the replay window. Return False if the packet is a replay or too old."""
         if counter >= STREAM_BIT:
             return self._windows[1].accept(counter ^ STREAM_BIT)
         return self._windows[0].accept(counter)
 
     def accept_greeting(self, link: int, counter: int) -> bool:
-        """Whether a packet without a receiver's name is new."""
+        """Record a hello that names no receiver. Return False if it is a replay or its link is too old."""
         if not link:
-            return True  # format 1 has none
+            return True  # wire format 1 has no link numbers
         greeted, key = self._greeted, (link, counter & STREAM_BIT)
         if counter <= greeted.get(key, -1):
             return False
@@ -153,7 +156,7 @@ class Peer:
         return True
 
     def reborn(self, incarnation: int) -> None:
-        """It lives in a later incarnation: its counters start again, and it must say hello."""
+        """Reset the session and the replay windows, because the peer has restarted with a new incarnation."""
         self.incarnation = incarnation
         self.session = None
         self.dialect = None
@@ -162,23 +165,23 @@ class Peer:
 
     @property
     def idle(self) -> bool:
-        """Whether it can be forgotten: no call to it or from it is under way."""
+        """Whether the peer can be evicted: no call to or from it is in flight."""
         busy = self.conversation.calls or self.outbox or (self.session is not None and self.session.running)
         return not busy
 
 
 class PeerTable:
-    """At most ``peers_max`` peers; the idle one that was unheard longest makes room."""
+    """A table of at most ``peers_max`` peers. When it is full, the idle peer that was silent longest is evicted."""
 
     def __init__(self, peers_max: int) -> None:
         self._max = peers_max
         self.by_name: dict[str, Peer] = {}
         self._counters = (0, 0)
         self.evicted: list[Peer] = []
-        """Peers that had to go since the driver last emptied this list."""
+        """Peers evicted since the driver last emptied this list."""
 
     def add(self, name: str, address: Address | None) -> Peer | None:
-        """A new peer; None when the table is full of busy ones."""
+        """Add and return a new peer. Return None if the table is full and no peer is idle."""
         if len(self.by_name) >= self._max:
             idle = [peer for peer in self.by_name.values() if peer.idle]
             if not idle:
@@ -192,7 +195,7 @@ class PeerTable:
     def remove(self, name: str) -> Peer | None:
         peer = self.by_name.pop(name, None)
         if peer is not None:
-            # Who comes back here must not start below what its replay window has seen.
+            # If this peer is added again, our counters must not start below what its replay window has seen.
             self._counters = (max(self._counters[0], peer.counters[0]), max(self._counters[1], peer.counters[1]))
         return peer
 

@@ -1,4 +1,4 @@
-"""Why nobody answers at an address, as far as an attempt to connect tells."""
+"""Diagnoses why an address does not respond, by attempting a TCP connection."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Final
 from gostore.core.address import Address
 
 PROBE_S: Final = 1.0
-"""For the attempt. Longer: slower hosts count as reachable; shorter: errors come sooner."""
+"""Timeout of the diagnostic connection attempt. Longer: slow hosts count as reachable. Shorter: errors come sooner."""
 
 
 class Finding(Enum):
-    """What an attempt to connect by TCP came to."""
+    """The outcome of a diagnostic TCP connection attempt."""
 
     CONNECTED = "connected"
     REFUSED = "refused"
@@ -23,7 +23,7 @@ class Finding(Enum):
 
 
 async def probe(address: Address) -> Finding:
-    """Connect to the TCP port of an address, and close the connection."""
+    """Try to connect to the address's TCP port, close the connection, and return the outcome."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(PROBE_S):
@@ -39,7 +39,7 @@ async def probe(address: Address) -> Finding:
 
 
 def explain(address: Address, finding: Finding, *, udp: bool) -> str:
-    """The finding in a sentence, with what to do. ``udp``: the answer that is missing would have come by UDP."""
+    """Return an error message with advice for a probe's outcome. ``udp`` means that a UDP reply was expected."""
     host, port = address.shown_host, address.tcp_port
     match finding:
         case Finding.UNKNOWN_HOST:

@@ -1,4 +1,4 @@
-"""The way in: packets -> who sent them, and in which life -> replay window -> faults -> frames."""
+"""The receive path of an endpoint: packets -> sender and incarnation -> replay window -> injected faults -> frames."""
 
 from __future__ import annotations
 
@@ -27,9 +27,10 @@ from gostore.env import Env
 
 
 class Receiver:
-    """Takes packets from the datagram socket and from accepted connections; hands on what is new and meant for us.
+    """Decrypts and filters incoming packets from the UDP socket and from TCP connections, and delivers their frames.
 
-    ``deliver(peer, packet, frame, stream)`` gets each frame; whatever else arrives is dropped and counted by reason.
+    ``deliver(peer, packet, frame, stream)`` is called for each frame that is new and addressed to this endpoint.
+    Everything else is dropped and counted by reason.
     """
 
     def __init__(
@@ -56,11 +57,11 @@ class Receiver:
         self._inbound: dict[Inbound, None] = {}
         self._buffers = Buffers()
         self._delayed = 0
-        self._last_serial = 0  # counts down: the outbox counts up
-        # Until `resume`: datagrams may arrive before there is anything to answer them with.
+        self._last_serial = 0  # counts down, so that it never collides with the outbox's serials
+        # Paused until `resume`, because datagrams may arrive before the endpoint can reply.
         self._paused = True
         self._closed = False
-        self._warned = False  # of packets of another format version
+        self._warned = False  # whether a packet with another format version has been logged
 
     def pause(self) -> None:
         if not self._paused:
@@ -80,7 +81,7 @@ class Receiver:
             inbound.abort()
 
     def make_inbound(self) -> Inbound:
-        """The protocol of a connection that is about to be accepted."""
+        """Create the asyncio protocol object for a connection that is about to be accepted."""
         return Inbound(
             self.on_packet,
             self._on_accepted,
@@ -91,7 +92,7 @@ class Receiver:
         )
 
     def make_reader(self, peer: Peer, lost: Callable[[], None]) -> Inbound:
-        """Reads what comes back on a connection that this endpoint opened to ``peer``."""
+        """Create the protocol object that reads replies on a connection that this endpoint opened to ``peer``."""
 
         def arriving() -> None:
             peer.conversation.arriving_s = self._loop.time()
@@ -114,19 +115,19 @@ class Receiver:
         if self._closed:
             return False
         if len(self._inbound) >= self._connections_max:
-            # Close a connection that has not shown the secret yet; otherwise the one that was silent longest, whose
-            # peer connects again when it has something to send.
-            longest = next((found for found in self._inbound if not found.proven), next(iter(self._inbound)))
+            # Close an unauthenticated connection, or else the one that has been silent longest. Its peer reconnects
+            # when it has something to send.
+            victim = next((other for other in self._inbound if not other.proven), next(iter(self._inbound)))
             self._outbox.drop("", "connections", 0)
-            self._forget(longest)
-            longest.abort()
+            self._forget(victim)
+            victim.abort()
         self._inbound[inbound] = None
         if self._paused:
             inbound.pause()
         return True
 
     def on_packet(self, data: bytes | memoryview, host: str, inbound: Inbound | None, port: int = 0) -> bool:
-        """One packet from ``host`` (and UDP ``port``); False when it was dropped."""
+        """Process one packet from ``host`` (and the UDP ``port``). Return False if it was dropped."""
         size = len(data)
         if self._closed:
             return False
@@ -150,7 +151,7 @@ class Receiver:
             return False
         directory.heard(peer, packet, host, port, self._loop.time())
         (self._by_udp if inbound is None else self._by_tcp).add(size, len(packet.frames))
-        if inbound is not None and inbound in self._inbound:  # the connection that was silent longest stays in front
+        if inbound is not None and inbound in self._inbound:  # keep the connections in least-recently-used order
             self._inbound[inbound] = self._inbound.pop(inbound)
         faulty = sender.name in self._links.incoming
         for frame in packet.frames:
@@ -175,7 +176,7 @@ class Receiver:
             inbound.refuse(reason)
 
     def _answer_on(self, inbound: Inbound, peer: Peer, *, only: bool) -> None:
-        """The peer wants what is for it on the connection that it has opened."""
+        """Send to ``peer`` over the connection that it opened, as its hello requested."""
 
         def closed(stream: Stream) -> None:
             if peer.stream is stream:
@@ -183,17 +184,17 @@ class Receiver:
                 peer.stream_failed_s = self._loop.time()
 
         self._last_serial -= 1
-        former = peer.stream
+        previous = peer.stream
         stream = peer.stream = Stream(self._last_serial, [], closed)
         stream.only = only
         inbound.answer_here(stream)
-        if former is not None:
-            # Perhaps it is still trying to connect, and never will.
-            stream.take_over(former.take_queue())
-            former.abort()
+        if previous is not None:
+            # The previous stream may still be trying to connect and never succeed, so take over its queue.
+            stream.take_over(previous.take_queue())
+            previous.abort()
 
     def _objection(self, peer: Peer | None, packet: Packet) -> str:
-        """Why this packet must be dropped, or nothing."""
+        """Return the reason for dropping this packet, or an empty string if it is accepted."""
         me = self._directory.me
         if peer is not None and peer is not me and packet.receiver == me.encoded:
             return "" if peer.accept(packet.counter) else "replayed"
@@ -201,7 +202,7 @@ class Receiver:
             self._env.log.warning("another endpoint calls itself %r too; its packets are dropped", me.name)
             return "namesake"
         if not packet.receiver:
-            # A sender that does not know our name yet may only say hello.
+            # A sender that does not know our name yet may only send hellos.
             if not all(frame.kind == HELLO for frame in packet.frames):
                 return "misdirected"
             if peer is None:

@@ -1,4 +1,7 @@
-"""The calling side of an endpoint: performs what ``calls.Caller`` decides, with one timer for all calls."""
+"""The client side of an endpoint: sends requests, retries them and completes their futures, with a single timer.
+
+It performs the effects that :class:`gostore.comm.calls.Caller` decides.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +23,10 @@ from gostore.env import Env
 
 
 class Pending:
-    """What to send for an outstanding call and whom to tell: ``future``, or the ``origin`` of a redirected request.
+    """The driver's data for a pending call: the frame to send, and where its result goes.
 
-    ``serial``: the stream that carries the request. ``error``: why a redirected request has failed.
+    The result goes to ``future``, or for a redirected request to ``origin``. ``serial`` identifies the stream that
+    carries the request, and ``error`` is the reason why a redirected request failed.
     """
 
     __slots__ = ("error", "frame", "future", "origin", "peer", "serial")
@@ -37,7 +41,10 @@ class Pending:
 
 
 class Requests:
-    """Outstanding calls of one endpoint. ``epoch()`` is the view's; ``refer`` tells an origin of a failed redirect."""
+    """Sends and retries the outgoing calls of one endpoint, and handles their replies.
+
+    ``epoch()`` returns the epoch of the membership view. ``refer`` reports a failed redirect to the original caller.
+    """
 
     def __init__(
         self,
@@ -54,10 +61,10 @@ class Requests:
         self._epoch = epoch
         self._refer = refer
         self._loop = asyncio.get_running_loop()
-        # Timers fire for all calls: they must not carry the context (cause, deadline) of the one that armed them.
+        # The timer serves all calls, so it must not inherit the context (cause, deadline) of the call that set it.
         self._context = contextvars.copy_context()
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_due_s = 0.0  # uvloop gives a handle without `when()` for a time that has passed
+        self._timer_due_s = 0.0  # stored because uvloop returns a handle without `when()` for a time in the past
         self._greetings: dict[int, OutCall] = {}
 
     def start(
@@ -70,7 +77,10 @@ class Requests:
         patience_s: float | None = None,
         repeatable: bool = False,
     ) -> OutCall:
-        """Begin a call; await ``call.payload.future`` and end it. Raises :class:`Unavailable`: too many in flight."""
+        """Start a call. The caller must await ``call.payload.future`` and then :meth:`end` the call.
+
+        Raises :class:`Unavailable` if too many calls are in flight.
+        """
         now_s, size = self._loop.time(), 0 if origin is None else frame.size_bytes
         call, action = self.caller.start(
             peer.conversation, now_s, deadline_s, attempts, passive=origin is not None, size_bytes=size,
@@ -85,7 +95,7 @@ class Requests:
         return call
 
     def end(self, call: OutCall) -> None:
-        """The caller no longer waits for this call."""
+        """Stop tracking a call that is no longer awaited."""
         self.caller.end(call)
         if call.conversation.hello_id in self._greetings:
             del self._greetings[call.conversation.hello_id]
@@ -98,7 +108,7 @@ class Requests:
             self.fail(call, error(call))
 
     def act(self, action: int, call: OutCall) -> None:
-        """Carry out what the caller core decided."""
+        """Perform the action (SEND, HELLO or TIMEOUT) that :class:`Caller` chose for a call."""
         if action == calls.SEND:
             self._send(call)
         elif action == calls.HELLO:
@@ -112,7 +122,7 @@ class Requests:
             self.fail(call, Timeout(message, definite=not call.bound))
 
     def fail(self, call: OutCall, error: GoStoreError) -> None:
-        """The call ends here, with an error."""
+        """End a call with ``error``: fail its future, or notify the original caller of a redirected request."""
         self.caller.end(call)
         pending: Pending = call.payload
         if pending.origin is not None:
@@ -124,7 +134,7 @@ class Requests:
             pending.future.set_exception(error)
 
     def lose(self, lost: list[OutCall], peer: Peer) -> None:
-        """The callee no longer knows these calls."""
+        """Fail calls with ``Forgotten``, because the callee has restarted or lost their session."""
         for call in lost:
             self.fail(
                 call,
@@ -139,7 +149,7 @@ class Requests:
         return f"{pending.frame.route.decode() or 'hello'} on {pending.peer.name or pending.peer.address}"
 
     def cast_later(self, peer: Peer, frame: Frame) -> None:
-        """A cast to a peer that must say hello first."""
+        """Queue a cast until the hello handshake with ``peer`` completes, and start that handshake."""
         frame.parent = current_cause.get()
         if not peer.casts:
             self._loop.call_later(self.caller.hello_wait_s, self._greet_again, peer, context=self._context)
@@ -148,7 +158,7 @@ class Requests:
         self._hello(peer)
 
     def _greet_again(self, peer: Peer) -> None:
-        """The network may have lost the hello or its answer: what waits for them shall not be lost with them."""
+        """Retransmit the hello while casts are waiting, in case the hello or its reply was lost."""
         self._drop_expired(peer)
         if peer.casts and not self._outbox.closed:
             self._hello(peer)
@@ -158,7 +168,7 @@ class Requests:
         for frame in peer.casts.expired(self._loop.time()):
             self._outbox.drop(peer.name, "expired", frame.size_bytes)
 
-    # What arrived
+    # Receiving
 
     def on_answer(self, peer: Peer, frame: Frame) -> None:
         call = self.caller.answered(frame.id, self._loop.time())
@@ -202,14 +212,14 @@ class Requests:
         self._arm()
 
     def on_unseen(self, frame: Frame) -> None:
-        """The callee has not got what the stream should have brought."""
+        """Resend a request in full, because the callee reports that it has not arrived over the stream."""
         call = self.caller.get(frame.id)
         if call is not None and call.bound:
             call.payload.serial = self._outbox.send(call.payload.peer, call.payload.frame)
 
     def on_refused(self, peer: Peer, frame: Frame) -> None:
         if frame.acknowledged and frame.acknowledged == peer.conversation.session:
-            peer.outbox.clear()  # bound to the session that is gone
+            peer.outbox.clear()  # these frames belong to the lost session
             self.lose(self.caller.lost(peer.conversation), peer)
 
     # Sending
@@ -218,7 +228,7 @@ class Requests:
         pending: Pending = call.payload
         frame, peer = pending.frame, pending.peer
         frame.acknowledged = self.caller.acknowledged_below(call.conversation)
-        # If the call will be repeated at another node, this one should stop working on it.
+        # If the call will be retried at another node, this callee should stop working on it by then.
         ends_s = call.ends_s() if call.repeatable else call.deadline_s
         frame.remaining_ms = max(1, int(min((ends_s - self._loop.time()) * 1000, 0xFFFFFFFF)))
         frame.epoch = self._epoch()
@@ -239,7 +249,7 @@ class Requests:
             self._outbox.count("hellos")
             if not peer.name and call is not None:
                 self._greetings[hello_id] = call
-            # A contact may know the TCP port only.
+            # For a first contact by address, only the TCP port may be known.
             by_stream = peer.address is not None and peer.address.udp_port == 0
             self._outbox.send(peer, Frame(HELLO, hello_id, remaining_ms=self._outbox.founding), stream=by_stream)
 

@@ -1,4 +1,4 @@
-"""Services and their remote functions, declared with decorators and typed.
+"""Decorators that declare RPC services and their type-checked remote functions.
 
     @service("echo")
     class Echo:
@@ -6,12 +6,11 @@
         async def twice(self, call: Call, text: str, times: int = 2) -> str:
             return text * times
 
-``endpoint.register(Echo())`` makes ``echo.twice`` callable by every peer that knows the cluster's secret. What is wrong
-with a declaration is an exception where it is declared; what is wrong with a request is an answer that says so: a
-frame is never dropped because of a misspelt name.
+``endpoint.register(Echo())`` makes ``echo.twice`` callable by every peer that knows the cluster's secret. An invalid
+declaration raises an exception where it is declared. An invalid request gets an error reply, so a frame is never
+silently dropped because of a misspelt name.
 
-A call is awaited; the callbacks of the original (``OnResponse``, ``OnError``, ``OnTimeout``) are what stands after
-``await``, in ``except GoStoreError`` and in ``except Timeout``.
+Callers await a call, and handle failures with ``except GoStoreError`` and timeouts with ``except Timeout``.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 ROUTE_SIZE_BYTES_MAX: Final = 127
 FITTING_MAX: Final = 64
-"""Lists of types that a function remembers to fit its parameters; others are checked each time."""
+"""Maximum number of argument type combinations that a function caches as valid. Others are checked on every call."""
 _SERVICE = "__gostore_service__"
 _REMOTE = "__gostore_remote__"
 _SCALARS: Final = (int, float, str, bytes, bool, list, dict)
@@ -44,14 +43,14 @@ _SCALARS: Final = (int, float, str, bytes, bool, list, dict)
 
 @dataclass(slots=True)
 class Reply:
-    """An answer: a msgpack-able value, and raw data beside it."""
+    """The result of a remote call: a value that msgpack can serialize, and optional raw bytes."""
 
     value: Any = None
     data: bytes | memoryview = b""
 
 
 class Redirect(Exception):
-    """Raised by :meth:`Call.redirect`; comm forwards the request."""
+    """Raised by :meth:`Call.redirect` to make the RPC layer forward the request to the node ``to``."""
 
     def __init__(self, to: str) -> None:
         super().__init__(to)
@@ -59,10 +58,11 @@ class Redirect(Exception):
 
 
 class Call:
-    """The request that a handler works on.
+    """The context of the request that a handler is serving.
 
-    ``source``, ``source_address``: who asked first (not a redirecting node). ``data``: raw bytes beside the arguments.
-    ``deadline_s``: loop time at which the caller stops waiting. ``epoch``: the source's view, 0 when it has none.
+    ``source`` and ``source_address`` identify the original caller, not a redirecting node. ``data`` holds the raw bytes
+    sent with the arguments. ``deadline_s`` is the loop time at which the caller stops waiting. ``epoch`` is the epoch
+    of the caller's membership view, or 0 if it has none.
     """
 
     __slots__ = ("data", "deadline_s", "endpoint", "epoch", "finished", "source", "source_address")
@@ -79,21 +79,20 @@ class Call:
         self.finished = False
 
     def redirect(self, to: str) -> NoReturn:
-        """Let the member ``to`` answer: its answer goes straight to the source, not through this node.
+        """Forward the request to the member ``to``, which replies directly to the original caller.
 
-        A handler that wants the answer itself (the original's "answer to the middle") awaits
-        ``call.endpoint.call(to, ...)`` instead.
+        A handler that needs the reply itself awaits ``call.endpoint.call(to, ...)`` instead.
         """
         raise Redirect(to)
 
 
 current_call: ContextVar[Call | None] = ContextVar("current_call", default=None)
-"""The request that the running task works on; calls made meanwhile inherit its deadline."""
+"""The request that the current task is serving. Calls made by the task inherit its deadline."""
 
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """One parameter of a remote function; ``kinds`` are the exact types it takes, None for any."""
+    """One parameter of a remote function. ``kinds`` holds the exact types that it accepts, or is None for any type."""
 
     name: str
     kinds: frozenset[type] | None
@@ -102,7 +101,7 @@ class Parameter:
 
 
 class Function:
-    """A remote function: its name, and its check of arguments, prepared once. ``waits``: it is a coroutine function."""
+    """A remote function with its precomputed argument checks. ``waits`` is true for a coroutine function."""
 
     __slots__ = ("_fitting", "_kinds", "_required", "name", "parameters", "run", "waits")
 
@@ -116,20 +115,20 @@ class Function:
         self._fitting: set[tuple[type, ...] | None] = set()
 
     def arguments(self, body: bytes) -> list[Any]:
-        """Those in the body of a frame. Raises :class:`BadRequest` if they do not fit."""
+        """Deserialize and return the arguments in a frame's body. Raises :class:`BadRequest` if they are invalid."""
         try:
-            found: list[Any] = unpack(body)
+            values: list[Any] = unpack(body)
         except ProtocolError:
             raise BadRequest(f"{self.name}: the arguments cannot be read") from None
-        kinds = tuple(map(type, found)) if type(found) is list else None
+        kinds = tuple(map(type, values)) if type(values) is list else None
         if kinds not in self._fitting:
-            self.check(found)
+            self.check(values)
             if len(self._fitting) < FITTING_MAX:
                 self._fitting.add(kinds)
-        return found
+        return values
 
     def check(self, arguments: Any) -> None:
-        """Raises :class:`BadRequest` that names the argument."""
+        """Check the number and types of the arguments. Raises :class:`BadRequest`, naming the wrong argument."""
         if not isinstance(arguments, list):
             raise BadRequest(f"{self.name}: the arguments are not a list")
         if not self._required <= len(arguments) <= len(self._kinds):
@@ -150,12 +149,11 @@ class Function:
 
 
 def remote(function: F) -> F:
-    """Make a method ``f(self, call, ...)`` of a service callable by peers.
+    """Make a service's method ``f(self, call, ...)`` callable by peers.
 
-    It is a coroutine function; or a plain one that returns None, for casts that come often: it runs at once, without a
-    task of its own. Raises ``TypeError`` when it is neither, or a parameter has no annotation or one that cannot be
-    checked: allowed are int, float, str, bytes, bool, list, dict (their elements are not checked), Any, and unions of
-    these and None.
+    The method must be a coroutine function, or a synchronous function that returns None. The latter suits frequent
+    casts, because it runs at once without a task. Every parameter needs an annotation: int, float, str, bytes, bool,
+    list, dict (elements are not checked), Any, or a union of these and None. Raises ``TypeError`` otherwise.
     """
     name = getattr(function, "__name__", repr(function))
     if name.startswith("_") or not name.isascii():
@@ -165,9 +163,10 @@ def remote(function: F) -> F:
 
 
 def service(name: str) -> Callable[[C], C]:
-    """Class decorator: its :func:`remote` methods (also inherited ones) form the service ``name``.
+    """Return a class decorator that makes the class's :func:`remote` methods, also inherited ones, the service
+    ``name``.
 
-    Raises ``TypeError`` when there are none, or the name is not a short ASCII identifier.
+    Raises ``TypeError`` if there are no such methods, or if the name is not a short ASCII identifier.
     """
     if not name.isascii() or not name.isidentifier():
         raise TypeError(f"service name {name!r} must be an ASCII identifier")
@@ -186,17 +185,17 @@ def service(name: str) -> Callable[[C], C]:
 
 
 def functions_of(instance: object) -> tuple[str, dict[str, Function]]:
-    """The name and the remote functions of a service object. Raises ``TypeError`` when its class has no @service."""
+    """Return a service object's name and remote functions. Raises ``TypeError`` if its class lacks ``@service``."""
     cls = type(instance)
     name = getattr(cls, _SERVICE, None)
     if name is None:
         raise TypeError(f"{cls.__name__} is not a service: decorate it with @service(name)")
-    found = {}
+    functions = {}
     for key in sorted(dir(cls)):
         parameters = getattr(getattr(cls, key), _REMOTE, None)
         if parameters is not None:
-            found[key] = Function(f"{name}.{key}", parameters, getattr(instance, key))
-    return name, found
+            functions[key] = Function(f"{name}.{key}", parameters, getattr(instance, key))
+    return name, functions
 
 
 def _parameters(name: str, function: Callable[..., Any]) -> tuple[Parameter, ...]:
@@ -210,7 +209,7 @@ def _parameters(name: str, function: Callable[..., Any]) -> tuple[Parameter, ...
         hints = typing.get_type_hints(function)
     except NameError as error:
         raise TypeError(f"remote function {name}: {error}; its annotations must be imported at run time") from None
-    found = []
+    parameters = []
     for parameter in signature[2:]:
         if parameter.kind is not parameter.POSITIONAL_OR_KEYWORD:
             raise TypeError(f"remote function {name}: {parameter} is not a plain positional parameter")
@@ -226,8 +225,8 @@ def _parameters(name: str, function: Callable[..., Any]) -> tuple[Parameter, ...
                 f"{', '.join(kind.__name__ for kind in _SCALARS)}, Any, and unions of these and None"
             ) from None
         text = text.removeprefix("typing.")
-        found.append(Parameter(parameter.name, kinds, text, parameter.default is parameter.empty))
-    return tuple(found)
+        parameters.append(Parameter(parameter.name, kinds, text, parameter.default is parameter.empty))
+    return tuple(parameters)
 
 
 def _kinds(hint: Any) -> frozenset[type] | None:
@@ -241,5 +240,5 @@ def _kinds(hint: Any) -> frozenset[type] | None:
     kind = typing.get_origin(hint) or hint
     if kind not in _SCALARS:
         raise TypeError
-    # msgpack gives exact types; an int is a fine float, and a bool is no number.
+    # msgpack returns exact types. An int is accepted as a float, but a bool is not accepted as a number.
     return frozenset((float, int)) if kind is float else frozenset((kind,))

@@ -1,10 +1,11 @@
-"""The asyncio protocols below an endpoint: its datagram socket, accepted connections, and one-shot outgoing streams.
+"""The asyncio protocol classes of an endpoint: its UDP socket, incoming connections and outgoing streams.
 
-Each direction between two nodes has a connection of its own, opened by the side that has something large to say. A
-client is answered on the connections that it opened (:meth:`Inbound.answer_here`), as a firewall may block
+Each direction between two nodes has its own TCP connection, opened by the side that has a large message to send. A
+client gets its replies on the connections that it opened (:meth:`Inbound.answer_here`), because a firewall may block
 connections to it.
-A stream begins with a packet without frames: until a first packet with a right tag has come, an accepted connection
-may buffer no more than ``UNPROVEN_SIZE_BYTES_MAX``.
+
+A stream begins with a packet without frames, which authenticates it. Until a packet with a valid tag has arrived, an
+accepted connection may buffer at most ``UNPROVEN_SIZE_BYTES_MAX`` bytes.
 """
 
 from __future__ import annotations
@@ -19,24 +20,27 @@ from gostore.comm.decoder import Buffers, StreamDecoder
 from gostore.comm.wire import LENGTH_PREFIX_SIZE_BYTES, ProtocolError, length_prefix, read_refusal, refusal
 
 UNPROVEN_SIZE_BYTES_MAX: Final = 1024
-# Above this many queued bytes, senders that can wait do; casts are dropped above four times as many.
+# Backpressure: above this many queued bytes, senders wait if they can. Casts are dropped above four times as many.
 STREAM_QUEUE_SIZE_BYTES: Final = 1024 * 1024
 STREAM_QUEUE_SIZE_BYTES_MAX: Final = 4 * STREAM_QUEUE_SIZE_BYTES
-# Bytes that the peer's kernel does not take for this long break the connection, so that calls are sent again on a
-# new one while they still have time. Seconds.
+# A connection is closed if sent data stays unacknowledged for this many seconds (TCP_USER_TIMEOUT), so that calls can
+# be retried on a new connection before their deadline.
 STREAM_STALL_S: Final = 3.0
-# Asked for; the kernel gives what it allows. A burst of answers must not overflow it. Bytes.
+# The requested UDP receive buffer, which the kernel may cap. It must hold a burst of replies.
 DATAGRAM_BUFFER_SIZE_BYTES: Final = 4 * 1024 * 1024
-# Of what comes back on a connection: a refusal is shorter.
+# Size of the read buffer on an outgoing connection that expects at most a refusal message.
 FOR_REFUSALS_BYTES: Final = 256
-# A connection that is idle for so long is probed: firewalls forget silent ones after minutes. Seconds.
+# TCP keepalive interval in seconds. Firewalls forget connections that are idle for some minutes.
 KEEPALIVE_S: Final = 30
 
 Parts = list[bytes | memoryview]
 
 
 class Datagrams(asyncio.DatagramProtocol):
-    """The UDP side. ``full``: the socket's buffer is; packets are dropped (and sent again by their calls)."""
+    """The asyncio protocol of an endpoint's UDP socket.
+
+    ``full`` is set while the send buffer is full. Packets are then dropped, and calls retransmit them.
+    """
 
     def __init__(self, receive: Callable[[bytes, str, None, int], object]) -> None:
         self._receive = receive
@@ -51,7 +55,7 @@ class Datagrams(asyncio.DatagramProtocol):
         self._receive(data, addr[0], None, addr[1])
 
     def error_received(self, exc: Exception) -> None:
-        # ICMP reports that no process listens there: the peer may be starting, so the calls' retries decide.
+        # ICMP reports that no process listens there. The peer may be starting, so leave it to the calls' retries.
         self.errors += 1
 
     def pause_writing(self) -> None:
@@ -66,9 +70,10 @@ class Datagrams(asyncio.DatagramProtocol):
 
 
 class Inbound(asyncio.BufferedProtocol):
-    """The way in of a connection. ``back``: what goes out on it, where its other end wants that.
+    """The receiving side of a TCP connection: splits the byte stream into packets and passes them on.
 
-    ``arriving()`` is called when a part of a packet has come and more of it is missing.
+    ``back`` is the stream that sends on this connection, if the peer asked for that. ``arriving()`` is called whenever
+    a read ends in the middle of a packet.
     """
 
     def __init__(
@@ -122,14 +127,14 @@ class Inbound(asyncio.BufferedProtocol):
             self.abort()
 
     def refuse(self, reason: str) -> None:
-        """Say why the first packet was not taken, and close."""
+        """Tell an unauthenticated peer why its first packet was rejected, and close the connection."""
         if self._transport is not None and not self.proven:
             transport, self._transport = self._transport, None
             transport.write(refusal(reason))
             transport.close()
 
     def answer_here(self, stream: Stream) -> None:
-        """``stream`` goes out on this connection from now on."""
+        """Attach ``stream`` to this accepted connection, so that its packets are sent back over it."""
         self.back = stream
         if self._transport is not None:
             stream.connection_made(self._transport)
@@ -163,11 +168,11 @@ class Inbound(asyncio.BufferedProtocol):
 
 
 class Stream(asyncio.BufferedProtocol):
-    """One way out: connecting, then open, then closed for good. Packets queue in order.
+    """The sending side of a TCP connection, with a FIFO queue of packets. Once closed, it is never reopened.
 
-    ``serial`` tells connections apart: what was written to a stream that is still open arrives, or the stream breaks.
-    ``only``: small packets for the peer take this way too. ``reader`` gets what comes back, ``on_refused`` the reason
-    when the other end cannot open our packets.
+    ``serial`` identifies the connection: a packet written to it either arrives, or the stream breaks. ``only`` means
+    that small packets for the peer also use this stream instead of UDP. ``reader`` receives incoming data, and
+    ``on_refused`` is called with the reason if the peer cannot open our packets.
     """
 
     def __init__(self, serial: int, preamble: Parts, closed: Callable[[Stream], None]) -> None:
@@ -195,23 +200,23 @@ class Stream(asyncio.BufferedProtocol):
 
     @property
     def congested(self) -> bool:
-        """Whether those who can wait should, in :meth:`writable`."""
+        """Whether so many bytes are queued that senders should wait in :meth:`writable`."""
         return self.queued_bytes > STREAM_QUEUE_SIZE_BYTES
 
     @property
     def busy(self) -> bool:
-        """Whether the kernel has not taken yet what was sent here."""
+        """Whether some packets have not been handed to the kernel yet."""
         return self._full or bool(self._queue)
 
     async def writable(self) -> None:
-        """Return when little is queued, or the stream is closed."""
+        """Wait until the stream is no longer congested, or is closed."""
         while self.congested and not self.closed:
             waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._waiters.append(waiter)
             await waiter
 
     def abort(self) -> None:
-        """Break the connection at once; what is queued is lost."""
+        """Close the connection immediately and discard the queued packets."""
         transport, self._transport = self._transport, None
         if transport is not None:
             transport.abort()
@@ -249,7 +254,7 @@ class Stream(asyncio.BufferedProtocol):
             self.reader.buffer_updated(nbytes)
 
     def take_queue(self) -> list[Parts]:
-        """What has not been written yet, for another stream to the same peer."""
+        """Remove and return the unwritten packets, so that another stream to the same peer can send them."""
         queue, self._queue, self.queued_bytes = self._queue, deque(), 0
         return [parts for parts, _ in queue]
 
@@ -297,14 +302,14 @@ class Stream(asyncio.BufferedProtocol):
 
 
 def look_after(transport: asyncio.BaseTransport) -> None:
-    """Have the kernel find out when the other end is gone and nothing is being sent: in minutes, not in hours."""
+    """Enable TCP keepalive, so that the kernel detects a dead peer on an idle connection within minutes."""
     for option, value in (("TCP_KEEPIDLE", KEEPALIVE_S), ("TCP_KEEPINTVL", KEEPALIVE_S)):
         _set_option(transport, socket.IPPROTO_TCP, getattr(socket, option, None), value)
     _set_option(transport, socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
 
 def _set_option(transport: asyncio.BaseTransport, level: int, option: int | None, value: int) -> None:
-    """A wish to the kernel, where there is a kernel socket and it knows the option."""
+    """Set a socket option if possible. A missing socket, an unknown option and errors are ignored."""
     handle = transport.get_extra_info("socket")
     if handle is not None and option is not None:
         try:

@@ -1,7 +1,7 @@
-"""What packets use of the package cryptography, without encryption: for simulations in a browser tab that lacks it.
+"""Non-encrypting substitutes for the ``cryptography`` classes that packets use, for browsers without that package.
 
-All nodes are then in that tab, and no packet leaves it. A packet still opens only with the key under which it was
-sealed: a keyed hash (BLAKE2, RFC 7693) takes the place of the tag. The names are those of cryptography.
+In a browser, all nodes are simulated in one tab and no packet leaves it. Packets are still authenticated: a keyed hash
+(BLAKE2, RFC 7693) serves as the tag. The classes have the same names as in ``cryptography``.
 """
 
 from __future__ import annotations
@@ -17,15 +17,17 @@ AES = GCM = bytes
 
 
 class SHA256:
+    """Names the hash function for :class:`HKDF`."""
+
     name = "sha256"
 
 
 class InvalidTag(Exception):
-    """The packet was sealed under another key, or was changed."""
+    """Raised if a packet was sealed with another key or has been modified."""
 
 
 class HKDF:
-    """RFC 5869 for keys as long as the hash."""
+    """Key derivation (RFC 5869), limited to keys as long as the hash."""
 
     def __init__(self, algorithm: SHA256, length: int, salt: bytes, info: bytes) -> None:
         self._algorithm, self._salt, self._info = algorithm.name, salt, info
@@ -36,7 +38,7 @@ class HKDF:
 
 
 class Cipher:
-    """Seals a packet part by part."""
+    """Computes a packet's tag incrementally, part by part, without encrypting it."""
 
     tag: bytes
 
@@ -56,7 +58,7 @@ class Cipher:
 
 
 class AESGCM:
-    """Seals and opens a packet as a whole."""
+    """Appends and verifies the tag of a whole packet, without encrypting it."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key

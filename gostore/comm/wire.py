@@ -1,11 +1,11 @@
-"""Frames, and what packets are made of: bytes in, bytes out, nothing else.
+"""The wire format of frames and of the parts of a packet: serialization only, with no I/O.
 
-A *frame* is one message: a header of fixed size, then route (``service.function``), origin (who asked first, when a
-request was redirected), a msgpack body and raw data. Any number of them travel in a packet
-(:mod:`gostore.comm.packets`), which on TCP is preceded by its length in 4 bytes.
+A *frame* is one message: a fixed-size header, the route (``service.function``), the origin (the original caller of a
+redirected request), a msgpack body and raw data. A packet (:mod:`gostore.comm.packets`) carries any number of frames.
+On TCP, a 4-byte length precedes each packet.
 
-Sizes are checked before memory is taken. Whatever is wrong with what came from outside is one exception,
-:class:`ProtocolError`, whose ``reason`` is one of :data:`REASONS`; the endpoint counts it and goes on.
+Sizes are checked before memory is allocated. All invalid input raises :class:`ProtocolError`, whose ``reason`` is one
+of :data:`REASONS`. The endpoint counts the error and continues.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from gostore.core.address import Address
 
 TAG_SIZE_BYTES: Final = 16
 NAME_SIZE_BYTES_MAX: Final = 63
-# What a packet needs beside body and data: header, names, route, origin, tag.
+# Upper bound on a packet's size apart from body and data: header, names, route, origin and tag.
 PACKET_OVERHEAD_BYTES_MAX: Final = 2048
 LENGTH_PREFIX_SIZE_BYTES: Final = 4
 
@@ -46,13 +46,13 @@ KIND_NAMES: Final = (
     "refused",
 )
 
-# A retry on the connection that already carries the request: "have you got it?", without body and data.
+# Flag: a retry without body and data, sent on the connection that already carries the request, to ask if it arrived.
 POKE: Final = 1
-# Of a hello that begins a connection: what is large and for its sender shall come back on this connection, as
-# others may be unable to connect to it; with ``ONLY`` the small as well. An earlier release takes it for a plain hello.
+# Flags of a connection's first hello. BACK asks the peer to send large packets back on this connection, because it may
+# be unable to connect to the sender. ONLY extends this to small packets. Older releases treat it as a plain hello.
 BACK: Final = 2
 ONLY: Final = 4
-# The id of such a hello, whose answer no call waits for.
+# The request id of a hello with the BACK flag. No call waits for its reply.
 BACK_ID: Final = 1 << 63
 
 REASONS: Final = ("truncated", "version", "foreign", "tag", "malformed", "oversized")
@@ -65,7 +65,7 @@ FRAME_HEADER_SIZE_BYTES: Final = _FRAME.size
 
 
 class ProtocolError(Exception):
-    """What arrived is not a packet of ours; ``reason`` is one of :data:`REASONS`."""
+    """Raised for received data that is not a valid packet of this cluster. ``reason`` is one of :data:`REASONS`."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -76,7 +76,7 @@ pack: Final = packing.pack
 
 
 def unpack(body: bytes | memoryview) -> Any:
-    """The value in ``body``. Raises :class:`ProtocolError` (malformed)."""
+    """Deserialize a msgpack body. Raises :class:`ProtocolError` (malformed)."""
     try:
         return msgpack.unpackb(body, strict_map_key=False)
     except (ValueError, TypeError, RecursionError, OverflowError, msgpack.UnpackException):
@@ -84,7 +84,7 @@ def unpack(body: bytes | memoryview) -> Any:
 
 
 class Identity:
-    """Who sent a packet: name, incarnation and the address at which it can be answered."""
+    """The sender of a packet: its name, its incarnation and the address for replies."""
 
     __slots__ = ("address", "encoded", "incarnation", "name")
 
@@ -100,7 +100,7 @@ class Identity:
 
     @classmethod
     def parse(cls, encoded: bytes) -> Identity:
-        """Raises :class:`ProtocolError`."""
+        """Deserialize an identity from its ``encoded`` form. Raises :class:`ProtocolError` if it is malformed."""
         try:
             incarnation, tcp_port, udp_port, length = _IDENTITY.unpack_from(encoded)
             name = encoded[_IDENTITY.size : _IDENTITY.size + length]
@@ -113,7 +113,7 @@ class Identity:
 
 
 class Origin:
-    """Who asked first, in a request that was redirected; the answer goes there, under that request's id."""
+    """The original caller of a request and its request id. The reply goes there, even after a redirect."""
 
     __slots__ = ("address", "id", "incarnation", "name")
 
@@ -128,7 +128,7 @@ class Origin:
 
     @classmethod
     def parse(cls, encoded: bytes) -> Origin:
-        """Raises :class:`ProtocolError`."""
+        """Deserialize the output of :meth:`encode`. Raises :class:`ProtocolError` if it is malformed."""
         match unpack(encoded):
             case [str(name), int(incarnation), address, int(request_id)] if (
                 0 < len(name.encode(errors="replace")) <= NAME_SIZE_BYTES_MAX
@@ -143,12 +143,16 @@ class Origin:
 
 
 class Frame:
-    """One message. ``cause`` is its number among all that the sender sends, by which the event of its send is known.
+    """One RPC message, such as a request, reply, cast or hello.
 
-    ``id`` is the request's (in an answer: the request that it answers). ``acknowledged``: the sender awaits no answer
-    to a request below it; in a hello_ack and a refusal it is a session. ``remaining_ms``: until the deadline.
-    ``parent`` does not travel: the event that made this side send, when the sending is put off. What the frame carries
-    stays as it was made: ``size_bytes`` is taken once.
+    * ``id``: the request id; in a reply, the id of the request that it answers.
+    * ``acknowledged``: the sender awaits no reply to requests below this id. In ``HELLO_ACK`` and ``REFUSED`` frames,
+      it is a session number.
+    * ``remaining_ms``: the time until the deadline. In a hello, it is the sender's ``founding`` id.
+    * ``cause``: the sender's sequence number for this frame, which identifies its ``send`` event.
+    * ``parent``: the event that caused a deferred send. It is not transmitted.
+
+    Do not change the route, origin, body or data afterwards, because ``size_bytes`` is computed only once.
     """
 
     __slots__ = (
@@ -206,7 +210,7 @@ class Frame:
         return self.size_bytes
 
     def copy(self) -> Frame:
-        """What this frame is now."""
+        """Return a shallow copy of the frame."""
         new = Frame.__new__(Frame)
         new.kind, new.id, new.flags, new.hops = self.kind, self.id, self.flags, self.hops
         new.route, new.origin, new.body, new.data = self.route, self.origin, self.body, self.data
@@ -215,7 +219,7 @@ class Frame:
         return new
 
     def encode(self) -> bytes:
-        """The frame without its data, which follow it as they are (a large block is never copied to send it)."""
+        """Serialize the frame without its data. The data follows unchanged, so that large blocks are not copied."""
         return (
             _FRAME.pack(
                 self.kind,
@@ -239,14 +243,14 @@ class Frame:
 
 
 def parse_frames(buffer: bytes | memoryview, start: int, end: int) -> list[Frame]:
-    """The frames in ``buffer[start:end]``, which they must fill exactly. Raises :class:`ProtocolError` (malformed)."""
+    """Parse the frames that exactly fill ``buffer[start:end]``. Raises :class:`ProtocolError` (malformed)."""
     frames = []
     unpack_from, header_size = _FRAME.unpack_from, _FRAME.size
     while start < end:
         at = start + header_size
         if at > end:
             raise ProtocolError("malformed")
-        frame = Frame.__new__(Frame)  # __init__ with thirteen keywords costs more than all the rest here
+        frame = Frame.__new__(Frame)  # __init__ with thirteen arguments would cost more than the rest of this loop
         (
             frame.kind,
             frame.flags,
@@ -277,9 +281,10 @@ def parse_frames(buffer: bytes | memoryview, start: int, end: int) -> list[Frame
 
 
 class Packet:
-    """What was found in a packet whose tag was right.
+    """The contents of a packet that has been authenticated and decrypted.
 
-    ``dialect``: in which it came, 0 for the best. ``link``: see :mod:`gostore.comm.packets`.
+    ``dialect`` is 0 if it was sealed with the current secret and 1 for the previous one. For ``link``, see
+    :mod:`gostore.comm.packets`.
     """
 
     __slots__ = ("counter", "dialect", "frames", "incarnation", "link", "receiver", "sender", "session")
@@ -305,18 +310,18 @@ class Packet:
 
 
 REFUSALS: Final = ("tag", "foreign", "version")
-"""Reasons that a connecting peer gets in plain text, since it could not read a packet."""
+"""The rejection reasons that are sent to a connecting peer in plain text, because it could not decrypt a packet."""
 
 _REFUSAL: Final = b"GoStore refuses: "
 
 
 def refusal(reason: str) -> bytes:
-    """What is written to a connection before it is closed, when its first packet could not be opened."""
+    """Return the plain-text notice that is sent before closing a connection whose first packet was rejected."""
     return _REFUSAL + reason.encode() + b"\n"
 
 
 def read_refusal(data: bytes) -> str:
-    """The reason in the first bytes that came back on a connection; ``http`` from a web server, empty for a packet."""
+    """Return the refusal reason in a connection's first bytes: ``http`` for a web server, empty if there is none."""
     if data.startswith(b"HTTP/"):
         return "http"
     reason = data[len(_REFUSAL) :].partition(b"\n")[0].decode(errors="replace") if data.startswith(_REFUSAL) else ""
@@ -324,5 +329,5 @@ def read_refusal(data: bytes) -> str:
 
 
 def length_prefix(size_bytes: int) -> bytes:
-    """What precedes a packet of ``size_bytes`` on a stream."""
+    """Return the 4-byte length that precedes a packet of ``size_bytes`` on a stream."""
     return _LENGTH.pack(size_bytes)
