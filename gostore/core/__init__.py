@@ -1,1 +1,1 @@
-"""Pure foundations: ports, events, stamps, errors, addresses and the registry of policy slots."""
+"""Foundations without I/O: errors, events, addresses, timestamps, key-value types and environment interfaces."""

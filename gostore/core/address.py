@@ -1,4 +1,4 @@
-"""Where an endpoint can be reached."""
+"""The network address of an endpoint."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, order=True)
 class Address:
-    """One endpoint: small frames go to its UDP port, large ones to its TCP port."""
+    """The host and ports of an RPC endpoint. Small frames go to its UDP port, large ones to its TCP port."""
 
     host: str
     tcp_port: int
@@ -19,7 +19,7 @@ class Address:
 
     @classmethod
     def from_wire(cls, wire: Any) -> Address:
-        """Raises ``ValueError`` when ``wire`` is not ``[host, tcp_port, udp_port]``."""
+        """Build an address from ``[host, tcp_port, udp_port]``. Raises ``ValueError`` for any other input."""
         match wire:
             case [str(host), int(tcp), int(udp)] if 0 <= tcp <= 65535 and 0 <= udp <= 65535:
                 return cls(host, tcp, udp)
@@ -27,7 +27,7 @@ class Address:
 
     @property
     def shown_host(self) -> str:
-        """The host as written before a colon: an IPv6 address is in brackets."""
+        """The host as written in ``host:port``, with an IPv6 address in brackets."""
         return f"[{self.host}]" if ":" in self.host else self.host
 
     def __str__(self) -> str:

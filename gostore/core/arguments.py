@@ -1,5 +1,6 @@
-"""What users pass: functions that take only the arguments they need, by name (``lambda rng, sender: ...``), and numbers
-of NumPy, as a row of a pandas table has them.
+"""Helpers for user-supplied arguments: NumPy scalars, and callbacks that name only the parameters they need.
+
+NumPy scalars come from rows of pandas tables, for example. Such a callback looks like ``lambda rng, sender: ...``.
 """
 
 from __future__ import annotations
@@ -12,14 +13,15 @@ from gostore.core.errors import BadRequest
 
 
 def own_number(value: Any) -> Any:
-    """A number of NumPy as Python's own; anything else as it is."""
+    """Convert a NumPy scalar to the equivalent Python value. Return any other value unchanged."""
     return value.item() if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0 else value
 
 
 def names_taken(function: Callable[..., Any], offered: Collection[str], what: str) -> tuple[str, ...]:
-    """The offered arguments that ``function`` takes. A parameter with a default may have any other name.
+    """Return the names in ``offered`` that ``function`` accepts as keyword arguments.
 
-    ``what``: the function's name in an error. Raises :class:`BadRequest` for a parameter that is not offered.
+    Raises :class:`BadRequest` if the function requires a parameter that is not offered; parameters with defaults may
+    have any name. ``what`` names the function in the error message.
     """
     try:
         parameters = inspect.signature(function).parameters.values()

@@ -1,4 +1,4 @@
-"""What is derived from a cluster's secret."""
+"""Derives the REST API token from a cluster's secret."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from hashlib import blake2b
 
 
 def rest_token(secret: str, chosen: str = "") -> str:
-    """The bearer token of the REST interface. The secret cannot be computed from it.
+    """Return the bearer token of the REST interface: ``chosen`` if set, otherwise a one-way hash of the secret.
 
-    ``chosen``: the setting ``rest.token``, by which it can be changed without another secret.
+    ``chosen`` is the setting ``rest.token``, which allows changing the token without changing the secret.
     """
     return chosen or blake2b(b"rest", key=secret.encode()[:64], digest_size=20).hexdigest()

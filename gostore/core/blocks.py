@@ -1,4 +1,4 @@
-"""The original's transaction blocks: a list of operations with variables, executed at a node as one transaction.
+"""Transaction blocks: a list of operations with variables that a node executes as one transaction.
 
     block = Block()
     block.let("bonus", 10)
@@ -7,7 +7,7 @@
     block.get("after", "accounts", "alice", ("balance",))
     block.result("before", "after")
 
-A block travels in one message, so a transaction costs one round trip; the node runs it again on a conflict.
+A block is sent in one message, so the transaction costs one round trip. The node retries it after a conflict.
 """
 
 from __future__ import annotations
@@ -23,24 +23,24 @@ from gostore.core.transaction import Transaction
 from gostore.core.values import MISSING, check_path, get_at
 
 BLOCK_STEPS_MAX = 1024
-"""Operations of one block. A longer one would keep a node busy for one client."""
+"""Maximum number of operations in a transaction block, so that one client cannot keep a node busy for long."""
 
 
 @dataclass(frozen=True, slots=True)
 class Variable:
-    """Stands for the value of a variable, or for a place in it."""
+    """A reference to a variable of a transaction block, or to a path inside its value."""
 
     name: str
     path: tuple[str | int, ...] = ()
 
 
 def var(name: str, *path: str | int) -> Variable:
-    """``var("a", "x", 0)`` is what is at ``.x[0]`` of the variable ``a``."""
+    """Refer to a variable of a block. ``var("a", "x", 0)`` means the value at ``.x[0]`` in the variable ``a``."""
     return Variable(name, path)
 
 
 class Block:
-    """Operations in the order in which they were added. Every method returns the block."""
+    """Builds a list of operations that a node runs in order, as one transaction. Calls can be chained."""
 
     def __init__(self) -> None:
         self._steps: list[list[Any]] = []
@@ -50,7 +50,7 @@ class Block:
         return self._add("let", variable, _operand(value))
 
     def get(self, variable: str, container: str, key: str | Variable, path: Sequence[str | int] = ()) -> Self:
-        """Set a variable to an object, or a place in one; null when nothing is there."""
+        """Read an object, or a path inside it, into a variable. The variable is null if nothing is there."""
         return self._add("get", variable, container, _operand(key), list(path))
 
     def set(self, container: str, key: str | Variable, value: Value | Variable, path: Sequence[str | int] = ()) -> Self:
@@ -65,7 +65,7 @@ class Block:
         return self._add("delete", container, _operand(key), list(path))
 
     def result(self, *variables: str) -> Self:
-        """What the block returns: the values of these variables, in this order. The last ``result`` counts."""
+        """Make the block return the values of these variables, in this order. A later call replaces an earlier one."""
         return self._add("return", list(variables))
 
     def _add(self, *step: Any) -> Self:
@@ -84,9 +84,9 @@ def _operand(value: Value | Variable) -> list[Any]:
 
 
 async def run_block(transaction: Transaction, steps: Sequence[Any]) -> list[Value]:
-    """Execute the steps of :meth:`Block.to_wire` in a transaction (which the caller commits); returns the results.
+    """Execute a serialized :class:`Block` in ``transaction`` and return its results. The caller commits.
 
-    Raises ``BadRequest`` that names the step, for one that cannot be read or uses a variable that was never set.
+    Raises ``BadRequest``, naming the step, if a step is malformed or uses a variable that was never set.
     """
     if len(steps) > BLOCK_STEPS_MAX:
         raise BadRequest(f"a block of {len(steps)} operations; at most {BLOCK_STEPS_MAX} are allowed")

@@ -1,4 +1,4 @@
-"""In which encoding a text file is, as its first bytes tell. Pure."""
+"""Detects the encoding of a text file from its first bytes. Pure."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ _MARKS: Final = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-"""UTF-32 before UTF-16: its mark begins with the other's."""
+"""Byte-order marks and their encodings. UTF-32 comes first because its little-endian mark starts with UTF-16's."""
 
 
 def encoding_of(data: bytes) -> str | None:
-    """The encoding that a byte-order mark or zero bytes show; None if there are neither, as in UTF-8."""
+    """Return the encoding indicated by a byte-order mark or by leading zero bytes, or None (as for plain UTF-8)."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return encoding

@@ -15,21 +15,21 @@ from gostore.core.tracebacks import chain_of, render
 
 
 class Explained(Exception):
-    """An error whose traceback ends with the words of its message that the glossary explains.
+    """An exception whose traceback ends with a line that points to the glossary for the terms in its message.
 
-    Python and IPython print the notes of an error (PEP 678). These are made when a traceback is shown, so an error
-    without one costs nothing.
+    The line is an exception note (PEP 678), which Python and IPython print. It is computed only when a traceback is
+    shown, so other errors cost nothing.
     """
 
     @cached_property
-    def __notes__(self) -> list[str]:  # type: ignore[override] # it can be set, as every cached property
-        # Errors from which it followed are shown above it, with such a line of their own.
+    def __notes__(self) -> list[str]:  # type: ignore[override] # writable, like every cached property
+        # Chained errors are printed above this one with their own line, so do not repeat their terms.
         above = [str(error) for error in chain_of(self)[1:] if isinstance(error, Explained)]
         line = pointer(str(self), known="\n".join(above))
         return [line] if line else []
 
     def _render_traceback_(self) -> list[str]:
-        """Called by IPython: such an error is for the reader, who needs no lines of GoStore."""
+        """Render the traceback for IPython without GoStore's own frames, which the user does not need."""
         return render(self)
 
 
@@ -51,7 +51,7 @@ class GoStoreError(Explained):
             self.definite = definite
 
     def to_wire(self) -> list[Any]:
-        """The error as a list that msgpack can encode; :func:`error_from_wire` reads it."""
+        """Serialize the error as a list for msgpack. :func:`error_from_wire` is the inverse."""
         return [self.code, self.message, self.definite, self.details]
 
 
@@ -65,7 +65,7 @@ class Timeout(GoStoreError):
 class Forgotten(GoStoreError):
     """The node that ran this request no longer has its result, for example after a restart.
 
-    To keep the promise that a request runs at most once, it is not run again; it may have happened.
+    To guarantee at-most-once execution, the request is not run again. It may have happened.
     """
 
     code = "forgotten"
@@ -230,13 +230,13 @@ class InternalError(GoStoreError):
 
 
 def _all_errors() -> dict[str, type[GoStoreError]]:
-    found: dict[str, type[GoStoreError]] = {}
+    by_code: dict[str, type[GoStoreError]] = {}
     todo: list[type[GoStoreError]] = [GoStoreError]
     while todo:
         cls = todo.pop()
-        found.setdefault(cls.code, cls)  # of a class and its heirs without a code of their own, the class
+        by_code.setdefault(cls.code, cls)  # a subclass that inherits its code must not replace the base class
         todo.extend(cls.__subclasses__())
-    return found
+    return by_code
 
 
 def error_from_wire(wire: Any) -> GoStoreError:

@@ -1,13 +1,13 @@
-"""Everything that happens is an event. Views, metrics, checks and replays read nothing else.
+"""The event schema and a node's event bus. Views, metrics, checks and replays are all built on events.
 
 Messages, state changes and faults share one schema, on real and on simulated clusters. An event belongs to a node. It
-has a sequence number there (from 1 in each incarnation, without gaps), a hybrid logical time stamp, the time of the
+has a sequence number there (from 1 in each incarnation, without gaps), a hybrid logical timestamp, the time of the
 event loop, the event that caused it, a kind from :data:`SCHEMA`, and the fields that the kind declares. Without a
-subscriber, ``publish`` costs one test of a flag and returns 0.
+subscriber, ``publish`` only tests a flag and returns 0.
 
 Subscribing does not affect the node. Sequence numbers count only events that have a subscriber, and are therefore never
-sent to other nodes. A message carries its own number instead, which is counted in any case and identifies its ``send``
-event (:attr:`Event.id`). Publishing reads the hybrid logical clock but does not advance it.
+sent to other nodes. A message carries its own number instead, which is always counted and identifies its ``send`` event
+(:attr:`Event.id`). Publishing reads the hybrid logical clock but does not advance it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any, Final
 from gostore.core.record import record
 
 EventId = tuple[str, int]
-"""(node, sequence number); for a ``send`` event (node, minus the number of the message)."""
+"""Identifies an event: (node, sequence number), or for a ``send`` event (node, negated message number)."""
 
 SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     # messages, published by comm
@@ -30,14 +30,14 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "message": ("number", "number of the frame, counted by the sender since it started; sent with the frame"),
             "to": ("node", "recipient, which may be a client; empty if addressed by host and port"),
-            "service": ("name", "service called by a request or a cast (a message without an answer); otherwise empty"),
+            "service": ("name", "service called by a request or a cast (a one-way message); otherwise empty"),
             "function": ("name", "remote function called by a request or a cast; otherwise empty"),
             "frame": (
                 "word",
                 "request, redirect, response, error, cast, hello, hello_ack, working, unseen or refused; for the "
                 "messages of a user's protocol, always message",
             ),
-            "request": ("number", "number of the request, counted by the caller; the answer carries the same number"),
+            "request": ("number", "number of the request, counted by the caller; the reply carries the same number"),
             "bytes": ("bytes", "size of the frame, without the packet around it"),
             "transport": ("word", "udp or tcp"),
             "content": ("data", "a small message of a user's protocol, or the text of a large one; otherwise empty"),
@@ -64,8 +64,8 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "peer": ("node", "the node at the other end; empty if unknown"),
             "reason": (
                 "word",
-                "fault (an injected one), overflow (a queue is full), unconnected, stale (from an earlier life or "
-                "connection), closed, paused, tag (not encrypted with the cluster's secret), ...",
+                "fault (an injected one), overflow (a queue is full), unconnected, stale (from an earlier incarnation "
+                "or connection), closed, paused, tag (not encrypted with the cluster's secret), ...",
             ),
             "bytes": ("bytes", "total size of the frames"),
         },
@@ -82,7 +82,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "recovery": ("name", "id of the recovery"),
             "groups": ("keys", "Raft groups that continue from a single surviving replica"),
-            "lost": ("nodes", "nodes that were given up"),
+            "lost": ("nodes", "nodes that were declared permanently lost"),
         },
     ),
     "node_ready": (
@@ -147,7 +147,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     "disk_failed": (
         "storage",
         "A write or a sync failed. The node stops.",
-        {"what": ("word", "the file concerned"), "error": ("text", "error reported by the operating system")},
+        {"what": ("word", "the affected file"), "error": ("text", "error reported by the operating system")},
     ),
     # consensus
     "raft_leader": (
@@ -220,7 +220,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "shard_synced": (
         "db",
-        "A replica has copied the log of a shard from another one. Only journals of earlier releases have it.",
+        "A replica has copied the log of a shard from another replica. Only earlier releases published this event.",
         {
             "shard": ("number", "the shard"),
             "generation": ("number", "the primary's generation"),
@@ -237,10 +237,10 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "size": ("bytes", "size of its content"),
             "version": ("number", "version of the file, from 1"),
             "chunks": ("count", "number of its chunks; 0 if the header holds the content"),
-            "write": ("id", "the write, the same if its client repeats it at another node, which publishes it, too"),
-            "repeated": ("flag", "whether the client had sent the write before"),
-            "done_before": ("flag", "whether the node has found that an earlier attempt had written the file"),
-            "commit": ("number", "version of its commit, the same if another node publishes it; 0 without a client"),
+            "write": ("id", "id of the write; a retry at another node publishes an event with the same id"),
+            "repeated": ("flag", "whether this is a retry by the client"),
+            "done_before": ("flag", "whether an earlier attempt had already written the file"),
+            "commit": ("number", "version of its commit, equal in all events of this write; 0 without a client"),
             "duration_s": ("s", "time from the first byte to the commit, which ends with this event"),
         },
     ),
@@ -261,7 +261,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "repair_started": (
         "repair",
-        "Chunks lack copies, and this node starts to make them.",
+        "Some chunks have too few copies, and this node starts to replicate them.",
         {"epoch": ("number", "epoch of the view"), "missing": ("count", "copies to make")},
     ),
     "chunk_copied": (
@@ -299,12 +299,12 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "reply": (
         "protocol",
-        "The user's node has answered a client.",
+        "The user's node has replied to a client.",
         {
             "operation": ("number", "as in `request`"),
             "name": ("name", "as in `request`"),
-            "value": ("text", "the answer, shortened; if refused, the reason"),
-            "ok": ("flag", "false if the request was refused"),
+            "value": ("text", "the reply, shortened; if the request was rejected, the reason"),
+            "ok": ("flag", "false if the request was rejected"),
         },
     ),
     "deliver": (
@@ -317,19 +317,19 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "The value that the user's node saved has reached the disk.",
         {"bytes": ("bytes", "its size")},
     ),
-    "note": ("protocol", "The user's node has printed a text.", {"text": ("text", "the text")}),
+    "note": ("protocol", "The user's node has printed output.", {"text": ("text", "the printed text")}),
     "altered": (
         "protocol",
-        "An injected fault has altered a message of a user's protocol on its way.",
+        "An injected fault has altered a message of a user's protocol in transit.",
         {
             "message": ("number", "as in `send`"),
             "to": ("node", "recipient"),
-            "text": ("text", "what arrives, shortened"),
+            "text": ("text", "the altered message, shortened"),
         },
     ),
     "node_failed": (
         "protocol",
-        "The user's class raised an exception, which ended the node.",
+        "The user's class raised an exception, which stopped the node.",
         {
             "callback": ("name", "callback that raised it"),
             "error": ("text", "class and message of the exception"),
@@ -351,7 +351,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "policy_installed": (
         "policy",
-        "A policy slot of this node was filled with a class.",
+        "A class was installed in a policy slot of this node.",
         {"slot": ("name", "the slot"), "name": ("name", "name of the class")},
     ),
     "policy_failed": (
@@ -365,27 +365,27 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {"task": ("name", "name of the task or function"), "error": ("text", "class and message of the error")},
     ),
 }
-"""kind -> (category, meaning, field -> (unit, meaning)); ``docs/events.md`` is generated from it."""
+"""All event kinds: kind -> (category, description, field -> (unit, description)). Source of ``docs/events.md``."""
 
 KINDS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     kind: (category, tuple(fields)) for kind, (category, _, fields) in SCHEMA.items()
 }
-"""kind -> (category, fields). Subscribers choose events by category; the live view colours them by it."""
+"""Maps each event kind to (category, field names). Subscribers filter by category, and the live view colours by it."""
 
 _FIELDS: Final = {kind: (category, frozenset(fields)) for kind, (category, fields) in KINDS.items()}
 
 CATEGORIES: Final[tuple[str, ...]] = ("message", "cls", "storage", "db", "fs", "repair", "fault", "policy", "protocol")
 
 current_cause: ContextVar[EventId | None] = ContextVar("current_cause", default=None)
-"""The event that the running task reacts to. comm sets it when it dispatches a frame."""
+"""The id of the event that the current task is reacting to. The RPC layer sets it when it dispatches a frame."""
 
 
 @record
 class Event:
-    """One event of one node.
+    """A message, state change or fault that one node has recorded.
 
     ``node``: name of the node that published it. ``seq``: its number there, from 1 in each incarnation. ``kind``: a key
-    of :data:`SCHEMA`. ``stamp``: hybrid logical time. ``time_s``: time of the event loop in seconds; virtual in a
+    of :data:`SCHEMA`. ``stamp``: hybrid logical timestamp. ``time_s``: time of the event loop in seconds; virtual in a
     simulation. ``cause``: :attr:`id` of the event that caused it, if any. ``data``: the fields of its kind.
     """
 
@@ -399,7 +399,7 @@ class Event:
 
     @property
     def id(self) -> EventId:
-        """Identifies the event among all events of one incarnation of the node."""
+        """The id by which other events name this one as their cause; unique within one incarnation of the node."""
         if self.kind == "send" and (number := self.data.get("message")):
             return (self.node, -number)
         return (self.node, self.seq)
@@ -410,7 +410,7 @@ class Event:
         return KINDS[self.kind][0]
 
     def to_wire(self) -> list[Any]:
-        """The event as a list that msgpack can encode; :meth:`from_wire` reads it."""
+        """Serialize the event as a list for msgpack. :meth:`from_wire` is the inverse."""
         return [self.node, self.seq, self.kind, self.stamp, self.time_s, self.cause, dict(self.data)]
 
     @classmethod
@@ -425,7 +425,7 @@ class Event:
 Subscriber = Callable[[Event], None]
 
 Fields = Callable[..., Mapping[str, Any]]
-"""Makes the fields of an event."""
+"""A function that builds the fields of an event, possibly later than it is published."""
 
 
 class Events:
@@ -447,7 +447,7 @@ class Events:
         self._subscribers: dict[int, tuple[Subscriber, frozenset[str]]] = {}
         self._wanted: frozenset[str] = frozenset()
         self._by_category: dict[str, tuple[Subscriber, ...]] = {}
-        """Category -> the subscribers of its events."""
+        """Maps each category to the subscribers of its events."""
 
     @property
     def seq(self) -> int:
@@ -505,9 +505,9 @@ class Events:
     def publish_message(
         self, kind: str, cause: EventId | None, stamp: int, fields: Fields, parts: tuple[Any, ...]
     ) -> None:
-        """:meth:`publish` for a ``send`` or ``recv``, once :attr:`messages` was tested; quicker.
+        """Publish a ``send`` or ``recv`` event, faster than :meth:`publish`. Test :attr:`messages` first.
 
-        ``fields(*parts)``: all its fields. A bus may call it later, so the parts must not change.
+        ``fields(*parts)`` must return all fields of the event. A bus may call it later, so ``parts`` must not change.
         """
         self._seq = seq = self._seq + 1
         event = Event(self.node, seq, kind, stamp, self._time_s(), cause or current_cause.get(), fields(*parts))

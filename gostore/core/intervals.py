@@ -1,4 +1,4 @@
-"""How sure a figure is: intervals of means, of shares and of medians."""
+"""Confidence intervals for means, proportions, medians and percentiles."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from typing import Final
 LEVEL: Final = 0.95
 
 TRIALS_MAX: Final = 1_000
-"""A share of more trials looks like any number."""
+"""The largest number of trials that :func:`trials_each` infers. Beyond it, any number looks like a proportion."""
 
 RUNS_MAX: Final = 1_000
 
 
 def t_quantile(p: float, freedom: int) -> float:
-    """Quantile of Student's t distribution for a probability ``p`` above 0.5.
+    """Return the quantile of Student's t distribution for a probability ``p`` above 0.5.
 
-    Exact for 1 and 2 degrees of freedom. For more, it uses the expansion of Abramowitz and Stegun, 26.7.5, whose error
-    is below half a percent at 97.5 % from 3 degrees on.
+    It is exact for 1 and 2 degrees of freedom. For more, it uses the expansion of Abramowitz and Stegun, 26.7.5, whose
+    error at 97.5 % is below half a percent.
     """
     if freedom == 1:
         return math.tan(math.pi * (p - 0.5))
@@ -37,14 +37,17 @@ def t_quantile(p: float, freedom: int) -> float:
 
 
 def interval(values: Sequence[float]) -> tuple[float, float]:
-    """(mean, half the width of its 95 % confidence interval). The width is NaN for a single value."""
+    """Return the mean and the half-width of its 95 % confidence interval. The half-width is NaN for a single value."""
     if len(values) < 2:
         return fmean(values), math.nan
     return fmean(values), t_quantile((1 + LEVEL) / 2, len(values) - 1) * stdev(values) / math.sqrt(len(values))
 
 
 def trials_each(shares: Iterable[float]) -> int:
-    """From how many trials each share comes at least: 0.94 and 0.5 are shares of 50. 1: they do not tell."""
+    """Infer the minimum number of trials behind each proportion from their common denominator.
+
+    For example, 0.94 and 0.5 imply 50 trials. Return 1 if there is no denominator up to ``TRIALS_MAX``.
+    """
     parts = {share: Fraction(share).limit_denominator(TRIALS_MAX) for share in {*map(float, shares)}}
     if any(abs(part - share) > 1e-9 for share, part in parts.items()):
         return 1
@@ -55,11 +58,11 @@ def trials_each(shares: Iterable[float]) -> int:
 def share_interval(
     values: Sequence[float], trials: int = 1, level: float = LEVEL, others: float = math.inf
 ) -> tuple[float, float, float]:
-    """(mean, low, high) of shares from 0 to 1: Wilson's interval, which stays within 0 and 1 and has a width at both.
+    """Return ``(mean, low, high)`` for proportions between 0 and 1, using the Wilson score interval.
 
-    ``trials``: of each value, at least. The spread of the values tells how many independent trials their mean is worth
-    (Korn and Graubard 1998). ``others``: the interval is for the share of so many further values, and allows for their
-    spread, too.
+    The interval stays within 0 and 1, and has a nonzero width at both ends. ``trials`` is the minimum number of trials
+    behind each value. The spread of the values determines the effective sample size (Korn and Graubard 1998). With a
+    finite ``others``, the result is a prediction interval for the proportion in that many further values.
     """
     mean, count = fmean(values), float(len(values))
     z = NormalDist().inv_cdf((1 + level) / 2)
@@ -76,11 +79,11 @@ def share_interval(
 
 
 def median_range(values: Sequence[float], others: float, level: float = 0.99) -> tuple[float, float]:
-    """Where the median of ``others`` further values of the same distribution lies with this probability.
+    """Return a prediction interval, at ``level``, for the median of ``others`` further values from the same source.
 
-    The range allows for the spread of both samples and assumes no shape of the distribution: the share of a
-    distribution below the median of a sample of n is normal around 1/2 with variance 1 / (4 n), and the two add up. It
-    is infinite for a few values, which do not tell.
+    The interval is distribution-free and allows for the spread of both samples: the fraction of a distribution below
+    the median of n samples is approximately normal with mean 1/2 and variance 1 / (4 n), and the two variances add. An
+    end is infinite if there are too few values.
     """
     ordered = sorted(values)
     count = len(ordered)
@@ -90,32 +93,32 @@ def median_range(values: Sequence[float], others: float, level: float = 0.99) ->
 
 
 def runs_needed(others: float, level: float = 0.99) -> int:
-    """How many values :func:`median_range` needs for a range that ends on both sides; at most :data:`RUNS_MAX`."""
+    """Return how many values :func:`median_range` needs to give a finite interval; at most :data:`RUNS_MAX`."""
     return next(
         (n for n in range(2, RUNS_MAX) if all(map(math.isfinite, median_range(range(n), others, level)))), RUNS_MAX
     )
 
 
 def percentile_of(values: Iterable[float], percent: float) -> float:
-    """Between two values it is interpolated, as NumPy does."""
+    """Return the given percentile of the values, interpolating linearly between neighbours as NumPy does."""
     ordered = sorted(values)
-    place = percent / 100 * (len(ordered) - 1)
-    low, high = ordered[math.floor(place)], ordered[math.ceil(place)]
-    return low if low == high else low + (high - low) * (place - math.floor(place))
+    rank = percent / 100 * (len(ordered) - 1)
+    low, high = ordered[math.floor(rank)], ordered[math.ceil(rank)]
+    return low if low == high else low + (high - low) * (rank - math.floor(rank))
 
 
 def percentile_name(percent: float) -> str:
-    """``99`` is "99th percentile"."""
+    """Return the English name of a percentile, such as "99th percentile" for 99 or "median" for 50."""
     text = f"{percent:g}"
     ending = "th" if text[-2:-1] == "1" else {"1": "st", "2": "nd", "3": "rd"}.get(text[-1], "th")
     return "median" if percent == 50 else f"{text}{ending} percentile"
 
 
 def percentile_range(values: Sequence[float], percent: float, level: float = LEVEL) -> tuple[float, float]:
-    """A confidence interval for a percentile of the values' distribution, whatever its shape.
+    """Return a distribution-free confidence interval for a percentile of the values' distribution.
 
-    Its ends are two of the values: how many lie below the percentile is binomial, here taken as normal. An end is
-    infinite if there are too few values.
+    Its ends are two of the values. The number of values below the percentile is binomial, approximated here as normal.
+    An end is infinite if there are too few values.
     """
     ordered, share = sorted(values), percent / 100
     middle = share * len(ordered)

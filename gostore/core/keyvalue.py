@@ -9,7 +9,7 @@ Every object has a *version*: the index, in the log of its shard, of the commit 
 therefore only increase. Version 0 means that the object does not exist. Transactions are optimistic. The caller passes
 to :meth:`KeyValue.commit` what it has read (points and ranges with their versions) and what it wants to write. If
 nothing that was read has changed or is locked, all writes are performed; otherwise ``commit`` raises ``Conflict`` and
-changes nothing. ``gostore.core.transaction`` keeps these lists for you.
+changes nothing. :mod:`gostore.core.transaction` keeps these lists for you.
 """
 
 from __future__ import annotations
@@ -21,21 +21,24 @@ from typing import Any, Literal, NamedTuple, Protocol
 from gostore.core.errors import BadRequest
 
 Value = Any
-"""None, bool, int (64 bit), float, str, bytes, list of these, or dict from str to these."""
+"""A storable value: None, bool, int (64 bit), float, str, bytes, a list of values, or a dict from str to values."""
 
 Path = tuple[str | int, ...]
-"""Accessors from the root of a value inwards: a name walks into a map, a number into an array."""
+"""A path into a nested value, from its root: a string selects a key of a map, an integer an index of an array."""
 
 Operation = Literal["set", "delete", "add"]
 OPERATIONS: tuple[Operation, ...] = ("set", "delete", "add")
 
 SCAN_LIMIT_MAX = 1024
-"""Entries one scan may return. Larger: fewer round trips; smaller: smaller answers and shorter turns of the loop."""
+"""Maximum number of entries that one scan returns.
+
+A larger value means fewer round trips; a smaller one means smaller replies that block the event loop for less time.
+"""
 
 
 def path_from_wire(wire: Any) -> Path:
     """Decode a path. Raises ``BadRequest`` unless ``wire`` is a sequence of strings and integers."""
-    if wire == []:  # most often
+    if wire == []:  # fast path for the usual case
         return ()
     if isinstance(wire, (list, tuple)) and all(
         isinstance(part, (str, int)) and not isinstance(part, bool) for part in wire
@@ -45,9 +48,9 @@ def path_from_wire(wire: Any) -> Path:
 
 
 class PointRead(NamedTuple):
-    """``key`` had ``version`` when it was read; 0 if it did not exist.
+    """A record that a transaction read ``key`` at ``version``; the commit checks that it is unchanged.
 
-    With version 0, it means "write only if absent".
+    Version 0 means that the key did not exist, so it expresses "write only if absent".
     """
 
     container: str
@@ -60,10 +63,11 @@ class PointRead(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RangeRead:
-    """The keys ``start <= key < end`` of a shard had ``count`` entries, the newest with ``version_max`` (0 if none).
+    """A record that a transaction scanned the keys ``start <= key < end`` of a shard, for validation at commit.
 
-    These two numbers detect every change, because versions only increase: a write raises the highest version, and a
-    deletion reduces the count. ``end`` is None if there is no upper bound.
+    The range had ``count`` entries, the newest with ``version_max`` (0 if none). These two numbers detect every change,
+    because versions only increase: a write raises the highest version, and a deletion reduces the count. ``end`` is
+    None if there is no upper bound.
     """
 
     container: str
@@ -123,9 +127,9 @@ class Write(NamedTuple):
 
 
 class RequestId(NamedTuple):
-    """Identifies one commit of one client permanently.
+    """The permanent id of one commit by one client, used to deduplicate retries.
 
-    The log stores its result, so that a repeated commit is applied once.
+    The log stores the commit's result, so a retried commit is applied only once.
 
     ``settled_below``: the client no longer waits for its commits with smaller numbers. They are not executed from now
     on, even if they arrive later, and their results need not be kept (Ongaro 2014, 6.3). 0 means unknown; then only the
@@ -141,7 +145,7 @@ class RequestId(NamedTuple):
 
     @classmethod
     def from_wire(cls, wire: Any) -> RequestId:
-        if type(wire) is list and [*map(type, wire)] == [str, int, int]:  # most often, and in half the time
+        if type(wire) is list and [*map(type, wire)] == [str, int, int]:  # fast path for the usual case
             client, sequence, settled = wire
             if client and sequence >= settled >= 0:
                 return cls(client, sequence, settled)
@@ -161,16 +165,16 @@ class RequestIds:
     def __init__(self, client: str) -> None:
         self.client = client
         self._last = 0
-        self._open: dict[int, None] = {}  # ascending
+        self._open: dict[int, None] = {}  # pending sequence numbers, in ascending order
 
     def new(self) -> RequestId:
-        """A new id, which counts as pending until :meth:`settle`."""
+        """Return a new request id, which is pending until :meth:`settle` is called for it."""
         self._last += 1
         self._open[self._last] = None
         return RequestId(self.client, self._last, next(iter(self._open)))
 
     def settle(self, request: RequestId) -> None:
-        """The result of this request is known, or no longer needed."""
+        """Mark a request as no longer pending, because its result is known or not needed."""
         self._open.pop(request.sequence, None)
 
 
@@ -274,11 +278,11 @@ class Committed:
 
 
 class KeyValue(Protocol):
-    """The interface of db for services within a node (fs) and for remote clients.
+    """The interface of the database, for services within a node (such as the file system) and for remote clients.
 
-    All functions raise ``NotFound`` for an unknown container, ``Unavailable`` (nothing happened) if a shard has no
-    leader in time, and ``Timeout`` (it may have happened) if no answer arrives. ``timeout_s``: None means the
-    configured time limit, or what remains of the call that is being served.
+    All methods raise ``NotFound`` for an unknown container, ``Unavailable`` (nothing happened) if a shard has no leader
+    in time, and ``Timeout`` (it may have happened) if no reply arrives. A ``timeout_s`` of None means the configured
+    timeout, or the time left for the call that is being served.
     """
 
     async def create_container(
@@ -288,7 +292,7 @@ class KeyValue(Protocol):
         ...
 
     async def containers(self) -> dict[str, dict[str, Any]]:
-        """All containers: name -> options, sorted by name."""
+        """Return the options of all containers, sorted by container name."""
         ...
 
     async def get(
@@ -317,7 +321,7 @@ class KeyValue(Protocol):
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
     ) -> Page:
-        """Up to ``limit`` entries with ``prefix`` and ``start <= key < end``, sorted by key.
+        """Return up to ``limit`` entries with ``prefix`` and ``start <= key < end``, sorted by key.
 
         Reads a single shard if the prefix contains the container's separator, otherwise all shards. To continue, pass
         ``start=page.next_start``.
@@ -346,9 +350,9 @@ class KeyValue(Protocol):
 
 
 class Rows(NamedTuple):
-    """The objects at one place, sorted by key: (key, version, packed value) each, to be unpacked by the reader.
+    """One page of a prefix scan, as ``(key, version, serialized value)`` sorted by key. The reader deserializes.
 
-    ``next_start``: where the next ones start; None at the end.
+    ``next_start`` is the key at which the next page starts, or None at the end.
     """
 
     rows: Sequence[tuple[str, int, bytes]]
@@ -356,25 +360,25 @@ class Rows(NamedTuple):
 
 
 class LocalKeyValue(KeyValue, Protocol):
-    """What db offers the services of its own node besides."""
+    """The key-value interface with the extra methods that the database offers to services on its own node."""
 
     async def scan_each(
         self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX
     ) -> list[Rows | None]:
-        """As :meth:`scan` for several places ``(prefix, start)``, in one message to each shard.
+        """Scan several ``(prefix, start)`` ranges with one message per shard, and return a page for each.
 
-        Each prefix contains the container's separator. None: there was no room for this one, ask again. ``limit``: of
-        all entries; each shard gives at least one.
+        Each prefix must contain the container's separator. ``limit`` applies to all entries together, but each shard
+        returns at least one. A result of None means that the range did not fit; request it again.
         """
         ...
 
     def leads(self, container: str, key: str) -> bool:
-        """Whether this node reads the key without asking another one, as far as it knows."""
+        """Return whether this node can read the key without contacting another node, as far as it knows."""
         ...
 
 
 def prefix_end(prefix: str) -> str | None:
-    """The smallest string that is greater than every string with ``prefix``; None if there is none.
+    """Return the smallest string that is greater than every string with ``prefix``, or None if there is none.
 
     Surrogates are skipped, because keys cannot contain them.
     """

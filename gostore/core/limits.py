@@ -1,7 +1,7 @@
-"""The size limits of a cluster, as its clients know them: they reject too large values before these cost memory.
+"""Client-side checks of a cluster's size limits, which reject oversized values before they cost memory.
 
-The nodes check everything themselves. A client asks them for their limits; until it has, the widest that a cluster can
-be configured with hold.
+The nodes enforce all limits themselves. A client fetches the limits from them; until then it uses the largest that a
+cluster can be configured with.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from gostore.core.values import DEPTH_MAX
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Of one object and of one transaction; sizes in bytes, packed."""
+    """The size limits for one object and for one transaction. Sizes are serialized bytes."""
 
     value_size_bytes_max: int
     transaction_operations_max: int
@@ -31,7 +31,7 @@ class Limits:
         return cls(*(int(wire[field.name]) for field in fields(cls)))
 
     def size_of(self, value: Value) -> int:
-        """About the packed size of a value, never more than it. Raises :class:`TooLarge` as soon as it is too much."""
+        """Return a lower bound of a value's serialized size. Raises :class:`TooLarge` once it exceeds the limit."""
         size = size_at_least(value, self.value_size_bytes_max)
         if size > self.value_size_bytes_max:
             raise TooLarge(
@@ -55,7 +55,7 @@ class Limits:
             )
 
     def check(self, operations: int, writes: Sequence[Write]) -> None:
-        """Raises :class:`TooLarge` for a commit that every node would refuse."""
+        """Raise :class:`TooLarge` if a commit has too many operations or its writes are too large."""
         self.check_operations(operations)
         size = 0
         for write in writes:
@@ -64,14 +64,14 @@ class Limits:
 
 
 TRANSACTION_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Of all that one transaction reads and writes, packed: it becomes one entry of a log, and one message."""
+"""Maximum serialized size of a transaction's reads and writes, which must fit into one log entry and one message."""
 
 WIDEST: Final = Limits(16 * 1024 * 1024, 100_000, TRANSACTION_SIZE_BYTES_MAX)
-"""The greatest that ``gostore.config`` allows."""
+"""The largest limits that :mod:`gostore.config` allows. Clients use them until they know the cluster's own."""
 
 
 def size_at_least(value: Value, stop: int) -> int:
-    """A lower bound of the packed size. The count ends above ``stop``, and where no value may be nested so deep."""
+    """Return a lower bound of a value's serialized size. Counting ends above ``stop`` bytes or at ``DEPTH_MAX``."""
     if isinstance(value, (str, bytes, bytearray)):
         return 1 + len(value)
     size = 0

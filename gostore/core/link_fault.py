@@ -1,4 +1,4 @@
-"""What a faulty link does to the frames that it carries. Pure."""
+"""The model of a faulty network link: loss, delay, duplication, reordering and corruption of frames. Pure."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from gostore.core.arguments import own_number
 from gostore.core.errors import BadRequest
 from gostore.core.ports import Rng
 
-# A reordered frame, and the copy of a duplicated one, come up to this much later, so that others overtake. Seconds.
+# A reordered frame, or the copy of a duplicated one, arrives up to this many seconds later, so others can pass it.
 OVERTAKE_S_MAX: Final = 0.02
 DELAY_S_MAX: Final = 60.0
 
-# Parts of a message that are looked at to alter one. If all are empty, the message arrives as it was sent.
+# Attempts to find a non-empty part of a message to alter. If all fail, the message arrives unchanged.
 TRIES_MAX: Final = 20
 
-# Nodes of the first release with `admin.set_link` take these as its arguments, in this order.
+# The positional arguments of `admin.set_link`, in the order that the first release with that function expects.
 _RELEASED: Final = ("drop", "delay_s", "jitter_s", "duplicate", "reorder")
 
 
 @dataclass(frozen=True, slots=True)
 class LinkFault:
-    """What happens to the frames of one link in one direction; probabilities from 0 to 1, times in seconds.
+    """The faults of one link in one direction. Probabilities range from 0 to 1, and times are in seconds.
 
     Raises :class:`BadRequest` for values out of range.
     """
@@ -42,7 +42,7 @@ class LinkFault:
             check_seconds(name, getattr(self, name))
 
     def __add__(self, other: LinkFault) -> LinkFault:
-        """Both at once: independent chances, delays one after the other."""
+        """Combine two faults: probabilities are treated as independent, and delays add up."""
         return LinkFault(
             either(self.drop, other.drop),
             min(self.delay_s + other.delay_s, DELAY_S_MAX),
@@ -53,7 +53,7 @@ class LinkFault:
         )
 
     def plan(self, rng: Rng) -> list[float]:
-        """The delay of each copy of one frame that is to arrive; empty when it is lost."""
+        """Decide the fate of one frame: return the delay of each copy that arrives, or an empty list if it is lost."""
         if self.drop and rng.random() < self.drop:
             return []
         delays = [self.delay_s + (rng.uniform(0.0, self.jitter_s) if self.jitter_s else 0.0)]
@@ -64,9 +64,10 @@ class LinkFault:
         return delays
 
     def altered(self, value: Any, rng: Rng) -> Any:
-        """What arrives of a plain value that was sent: a new one if it is altered, otherwise ``value`` itself.
+        """Return a corrupted copy of a message with probability ``alter``, and otherwise ``value`` itself.
 
-        One number, text, truth value or byte string in it is another one, so that the receiver can read the message.
+        One number, string, boolean or byte string in it is changed but keeps its type, so the receiver can still parse
+        the message.
         """
         if not self.alter or rng.random() >= self.alter:
             return value
@@ -82,7 +83,7 @@ class LinkFault:
         return value
 
     def to_wire(self) -> list[Any]:
-        """The arguments of ``admin.set_link`` after the link. Later effects stand in a last one, if there are any."""
+        """Serialize the fault as arguments of ``admin.set_link``. Newer fields, if set, go into a final dict."""
         effects = asdict(self)
         released = [effects.pop(name) for name in _RELEASED]
         others = {name: value for name, value in effects.items() if value}
@@ -90,14 +91,14 @@ class LinkFault:
 
     @classmethod
     def from_wire(cls, *released: float, others: dict[str, Any] | None) -> LinkFault:
-        """Raises :class:`BadRequest` for an effect that this release lacks, too."""
+        """Deserialize the output of :meth:`to_wire`. Raises :class:`BadRequest` for unknown or invalid fields."""
         if unknown := sorted(set(others or {}) - set(cls.__slots__)):
             raise BadRequest(f"this node cannot inject {unknown[0]!r}: start it with the release of the client")
         return cls(**dict(zip(_RELEASED, released, strict=True)), **(others or {}))
 
 
 def check_probability(name: str, value: float) -> float:
-    """Raises :class:`BadRequest` unless ``value`` is a probability."""
+    """Return ``value`` as a float. Raises :class:`BadRequest` unless it is between 0 and 1."""
     value = own_number(value)
     if not isinstance(value, (int, float)) or not 0.0 <= value <= 1.0:
         raise BadRequest(f"{name} = {value!r}: allowed are values from 0 to 1")
@@ -105,7 +106,7 @@ def check_probability(name: str, value: float) -> float:
 
 
 def check_seconds(name: str, value: float) -> float:
-    """Raises :class:`BadRequest` unless ``value`` is a delay that a fault may have."""
+    """Return ``value`` as a float. Raises :class:`BadRequest` unless it is between 0 and ``DELAY_S_MAX`` seconds."""
     value = own_number(value)
     if not isinstance(value, (int, float)) or not 0.0 <= value <= DELAY_S_MAX:
         raise BadRequest(f"{name} = {value!r}: allowed are 0 to {DELAY_S_MAX:g} seconds")
@@ -113,26 +114,26 @@ def check_seconds(name: str, value: float) -> float:
 
 
 def either(a: float, b: float) -> float:
-    """The probability that at least one of two independent events happens."""
+    """Return the probability that at least one of two independent events happens."""
     return min(a + b - a * b, 1.0)
 
 
 def _other(value: Any, rng: Rng) -> Any:
-    """Another value of the same type, which takes no more bytes."""
+    """Return a different value of the same type whose serialization is no longer."""
     if isinstance(value, bool):
         return not value
     if isinstance(value, int):
         return value ^ 1 << int(rng.random() * max(value.bit_length() - 1, 1))
     if isinstance(value, float):
         return -value if value else 1.0
-    place = int(rng.random() * len(value))
+    index = int(rng.random() * len(value))
     if isinstance(value, bytes):
-        return value[:place] + bytes([value[place] ^ 1 << int(rng.random() * 8)]) + value[place + 1 :]
-    return value[:place] + ("x" if value[place] != "x" else "y") + value[place + 1 :]
+        return value[:index] + bytes([value[index] ^ 1 << int(rng.random() * 8)]) + value[index + 1 :]
+    return value[:index] + ("x" if value[index] != "x" else "y") + value[index + 1 :]
 
 
 def _with(path: list[tuple[Any, Any]], value: Any) -> Any:
-    """Copies of the containers on this path, (container, key) from the outside, with ``value`` at its end."""
+    """Return a copy of a nested value with ``value`` at the end of ``path``, (container, key) pairs from the root."""
     for container, key in reversed(path):
         copy = dict(container) if isinstance(container, dict) else list(container)
         copy[key] = value
@@ -142,7 +143,7 @@ def _with(path: list[tuple[Any, Any]], value: Any) -> Any:
 
 @lru_cache(maxsize=4096)
 def both(one: LinkFault, other: LinkFault) -> LinkFault:
-    """Their sum. A fault of all links is added to another as often as there are links, and is always the same."""
+    """Return the sum of two faults, cached, because a fault on all links repeats the same addition for each link."""
     return one + other
 
 

@@ -1,7 +1,8 @@
-"""The time of a file's last change, as it travels and is stored: any that a disk can hold.
+"""Serialization of a file's modification time, covering every time that a file system can store.
 
-Nanoseconds since 1970 have 64 bits from 1677 to 2262. Cameras, Windows shares and damaged disks also give other times,
-which have a name of their own: ``modified_far``, with ``[seconds, nanoseconds]``. Earlier releases ignore it.
+Nanoseconds since 1970 fit into 64 bits only for the years 1677 to 2262. Cameras, Windows shares and damaged disks also
+produce times outside this range. These are stored in a separate field, ``modified_far``, as ``[seconds, nanoseconds]``.
+Earlier releases ignore that field.
 """
 
 from __future__ import annotations
@@ -15,26 +16,26 @@ SECOND_NS: Final = 1_000_000_000
 
 
 def is_64_bit(value: Any) -> bool:
-    """Whether it is an integer that can be stored."""
+    """Return whether ``value`` is an integer that fits into a signed 64-bit field."""
     return isinstance(value, int) and not isinstance(value, bool) and abs(value) < 1 << 63
 
 
 def is_far(value: Any) -> bool:
-    """Whether it is the value of ``modified_far``."""
+    """Return whether ``value`` is a valid ``modified_far`` field: ``[seconds, nanoseconds]``."""
     if not isinstance(value, list | tuple) or len(value) != 2:
         return False
     return is_64_bit(value[0]) and is_64_bit(value[1]) and 0 <= value[1] < SECOND_NS
 
 
 def pack(modified_ns: int | None) -> dict[str, Any]:
-    """The one entry for a time in nanoseconds since 1970."""
+    """Return the header field, as a one-item dict, for a modification time in nanoseconds since 1970."""
     if modified_ns is None or is_64_bit(modified_ns):
         return {NEAR: modified_ns}
     return {FAR: list(divmod(modified_ns, SECOND_NS))}
 
 
 def unpack(header: Mapping[str, Any]) -> int | None:
-    """The time in nanoseconds since 1970; None if the header has none."""
+    """Return a header's modification time in nanoseconds since 1970, or None if it has none."""
     if FAR in header:
         seconds, nanoseconds = header[FAR]
         return int(seconds * SECOND_NS + nanoseconds)

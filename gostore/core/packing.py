@@ -1,4 +1,6 @@
-"""Packs values with msgpack. A reused packer is twice as fast as ``msgpack.packb``, which creates one for each call."""
+"""Serialization with msgpack, reusing one packer. That is twice as fast as ``msgpack.packb``, which creates one per
+call.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +12,10 @@ _packer = msgpack.Packer(use_bin_type=True, autoreset=True)
 
 
 def pack(value: Any) -> bytes:
-    """``value`` as msgpack. Raises ``TypeError``, ``ValueError`` or ``OverflowError`` for what cannot be packed."""
+    """Serialize ``value``. Raises ``TypeError``, ``ValueError`` or ``OverflowError`` if msgpack cannot encode it."""
     try:
         packed: bytes = _packer.pack(value)
-    except BaseException:  # raised again, after the bytes packed so far are removed from the buffer
+    except BaseException:  # discard the partial output, then re-raise
         _packer.reset()
         raise
     return packed

@@ -1,8 +1,8 @@
-"""The ports through which a node touches its world: wall clock, randomness and disk.
+"""The interfaces through which a node uses its environment: wall clock, randomness and disk.
 
-A pure core never sees these (it is given the time and random numbers as arguments); the asyncio services around the
-cores use them through ``gostore.env.Env``. The real implementations live in ``gostore.env``, the simulated ones in
-``gostore.sim``. Monotonic time is not a port: it is the event loop's ``loop.time()``.
+A pure core never sees these; it receives the time and random numbers as arguments. The asyncio services around the
+cores use them through :class:`gostore.env.Env`. The real implementations are in :mod:`gostore.env`, and the simulated
+ones in :mod:`gostore.sim`. Monotonic time needs no interface, because it is the event loop's ``loop.time()``.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ T = TypeVar("T")
 
 
 class Clock(Protocol):
-    """The wall clock of one machine. It may skew and jump: use it for time stamps, never for timeouts."""
+    """The wall clock of one machine. It may drift and jump, so use it for timestamps but never for timeouts."""
 
     def wall_s(self) -> float:
-        """Seconds since 1970-01-01 UTC."""
+        """Return the seconds since 1970-01-01 UTC."""
         ...
 
 
@@ -34,7 +34,7 @@ class Rng(Protocol):
 
 
 class File(Protocol):
-    """One open file. Writes reach the page cache at once and the medium only with :meth:`sync`."""
+    """An open, append-only file. Writes reach the page cache at once, but the disk only with :meth:`sync`."""
 
     name: str
 
@@ -43,7 +43,7 @@ class File(Protocol):
         ...
 
     def read(self, offset: int, size: int) -> bytes:
-        """Up to ``size`` bytes at ``offset``; fewer at the end of the file."""
+        """Read up to ``size`` bytes at ``offset``; fewer at the end of the file."""
         ...
 
     def size(self) -> int: ...
@@ -51,25 +51,25 @@ class File(Protocol):
     def truncate(self, size: int) -> None: ...
 
     async def write(self, parts: Sequence[bytes | memoryview], *, sync: bool) -> None:
-        """As :meth:`append` of each part, without holding up the loop while the kernel is busy with the file.
+        """Append the parts in order, without blocking the event loop while the kernel is busy with the file.
 
-        With ``sync`` everything is on the medium at return; a failure is one of :meth:`sync`. Nothing else may be
-        written meanwhile.
+        With ``sync``, all data is on disk on return, and errors must be treated as for :meth:`sync`. Nothing else may
+        be written to the file meanwhile.
         """
         ...
 
     async def sync(self) -> None:
-        """Return when everything written before the call is on the medium (fdatasync).
+        """Wait until everything written before the call is on disk (fdatasync).
 
-        Raises ``OSError``. A failed sync must never be retried (the kernel may have dropped the dirty pages): the
-        caller stops the node.
+        Raises ``OSError``. A failed sync must never be retried, because the kernel may have dropped the dirty pages.
+        The caller must stop the node.
         """
         ...
 
     def drop_cache(self) -> None:
-        """Let the next reads come from the medium; call it when all is synced.
+        """Evict the file from the page cache, so that later reads come from the disk. Call it when all is synced.
 
-        After a failed sync the page cache may show bytes that never reached the medium, to the next process too.
+        After a failed sync, the page cache may show bytes that never reached the disk, even to the next process.
         """
         ...
 
@@ -77,7 +77,7 @@ class File(Protocol):
 
 
 class Disk(Protocol):
-    """The directory that belongs to one node. Names are relative, with ``/``; listings are sorted."""
+    """The data directory of one node. Names are relative paths with ``/``, and listings are sorted."""
 
     def open(self, name: str, *, create: bool = False) -> File:
         """Open for reading and appending. Raises ``FileNotFoundError`` when absent and ``create`` is false."""
@@ -86,7 +86,7 @@ class Disk(Protocol):
     def read_bytes(self, name: str) -> bytes: ...
 
     def listdir(self, name: str) -> list[str]:
-        """Sorted names in a directory; an absent directory is empty."""
+        """Return the sorted names in a directory. A missing directory counts as empty."""
         ...
 
     def exists(self, name: str) -> bool: ...
@@ -102,13 +102,13 @@ class Disk(Protocol):
     def remove(self, name: str) -> None: ...
 
     def spare_bytes(self) -> int | None:
-        """How many more bytes it takes; None: there is no limit, or it is unknown."""
+        """Return the free space in bytes, or None if it is unlimited or unknown."""
         ...
 
     async def sync_dir(self, name: str) -> None:
-        """Return when the creations, renames and removals in this directory are on the medium."""
+        """Wait until the creations, renames and removals in this directory are on disk."""
         ...
 
     def close(self) -> None:
-        """The node is gone: its directory is free for another one, and its open files raise from now on."""
+        """Release the directory so that another node can use it. Files that are still open raise from now on."""
         ...

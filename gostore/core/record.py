@@ -10,7 +10,8 @@ T = TypeVar("T")
 
 @dataclass_transform(frozen_default=True)
 def record(kind: type[T]) -> type[T]:
-    """As ``dataclass(frozen=True, slots=True)`` to the type checker, which CI runs; at run time nothing is frozen, as
-    that doubles the time to make one.
+    """Make a class a hashable, slotted dataclass that is frozen only for the type checker.
+
+    Freezing at run time would double the cost of creating an instance.
     """
     return dataclass(slots=True, unsafe_hash=True)(kind)

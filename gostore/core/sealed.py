@@ -1,16 +1,16 @@
-"""Files of records behind a versioned head, each with a checksum, and an end that vouches for all.
+"""A file format of checksummed records, with a versioned header and a final digest of the whole file.
 
 ======== ====== ================================================================================================
 head     ``8s`` magic
-         ``H``  format version: another one than ours is refused by name
+         ``H``  format version; any other version is rejected with an error that names it
 record   ``I``  length of the payload
          ``I``  CRC of the payload
          ...    the payload, a msgpack array whose first element is its kind
 ======== ====== ================================================================================================
 
-All numbers are little-endian. The first record is ``["header", facts]``, and the last one ``["end", ..., digest]``,
-with BLAKE2b of all bytes of the file before it. A file without an end was not finished, or is cut off; nothing may
-follow the end.
+All numbers are little-endian. The first record is ``["header", facts]``, and the last one is ``["end", ..., digest]``,
+where the digest is the BLAKE2b hash of all preceding bytes. A file without an end record is unfinished or truncated.
+Nothing may follow the end record.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ import msgpack
 from gostore.core.errors import Corrupt, NotSupported
 
 RECORD_SIZE_BYTES_MAX: Final = 64 * 1024 * 1024
-"""A longer one is damage, and is refused before memory is taken."""
+"""Maximum record size. A larger length field means corruption, and is rejected before memory is allocated."""
 
 HEAD: Final = struct.Struct("<8sH")
 FRONT: Final = struct.Struct("<II")
@@ -33,7 +33,7 @@ _DIGEST_SIZE_BYTES: Final = 16
 
 
 class SealedWriter:
-    """Writes into a binary file. Subclasses say what a record is, and end with :meth:`_seal`."""
+    """Base class for writing a checksummed record file. Subclasses define the records and finish with :meth:`_seal`."""
 
     magic: ClassVar[bytes]
     version: ClassVar[int]
@@ -47,7 +47,7 @@ class SealedWriter:
         self._record(["header", facts])
 
     def _seal(self, *totals: int) -> None:
-        """All is there. The caller sees to it that it is on the medium."""
+        """Write the end record with the record count, ``totals`` and the digest. The caller must sync the file."""
         self._record(["end", self.records, *totals, self._digest.digest()])
 
     def _record(self, record: list[Any]) -> None:
@@ -62,19 +62,20 @@ class SealedWriter:
 
 
 class SealedReader:
-    """Reads such a file. ``facts``: those of the header. ``name`` is for errors.
+    """Base class for reading and verifying a checksummed record file.
 
-    Opening and reading raise ``Corrupt`` for a file that is damaged or cut off, ``NotSupported`` for another version.
+    ``facts`` holds the header's contents, and ``name`` identifies the file in errors. Opening and reading raise
+    ``Corrupt`` for a damaged or truncated file, and ``NotSupported`` for another format version.
     """
 
     magic: ClassVar[bytes]
     version: ClassVar[int]
     kind: ClassVar[str]
-    """What such a file is called."""
+    """The name of this type of file, for error messages."""
     other_version: ClassVar[str]
-    """What to do with a file of another version."""
+    """The advice in the error message for a file with another format version."""
     damaged: ClassVar[str]
-    """What to do with a damaged one."""
+    """The advice in the error message for a damaged file."""
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self._file = file
@@ -96,7 +97,7 @@ class SealedReader:
         self.facts: dict[str, Any] = record[1]
 
     def _next(self) -> list[Any]:
-        """The next record, which is a list that begins with its kind."""
+        """Read and verify the next record, a list whose first element is its kind."""
         size, check = FRONT.unpack(self._take(FRONT.size))
         if size > RECORD_SIZE_BYTES_MAX:
             raise self._wrong(f"a record of {size} bytes")
@@ -109,16 +110,19 @@ class SealedReader:
         except (ValueError, msgpack.UnpackException) as error:
             raise self._wrong(f"record {self._records - 1} cannot be read: {error}") from None
         if not isinstance(record, list) or not record:
-            raise self._wrong(f"record {self._records - 1} is none")
+            raise self._wrong(f"record {self._records - 1} is malformed")
         return record
 
     def _before_next(self) -> bytes:
-        """The digest of all that was read so far, which the end must have."""
+        """Return the digest of all bytes read so far. If the end record comes next, it must contain this value."""
         return self._digest.digest()
 
-    def _check_end(self, found: list[Any], expected: list[Any]) -> None:
-        """``found``: the last record without its kind; ``expected``: what it must be, without the number of records."""
-        if found != [self._records - 1, *expected]:
+    def _check_end(self, actual: list[Any], expected: list[Any]) -> None:
+        """Verify the end record and that nothing follows it. Raises ``Corrupt``.
+
+        ``actual`` is the record without its kind. It must consist of the record count followed by ``expected``.
+        """
+        if actual != [self._records - 1, *expected]:
             raise self._wrong("its end does not match what is before: a part is missing or doubled")
         if self._file.read(1):
             raise self._wrong("something follows its end")

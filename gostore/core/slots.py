@@ -1,9 +1,8 @@
-"""The registry of policy slots: every idea taught is a small class that can be replaced.
+"""The registry of policy slots: the extension points where a user's class can replace a part of a node.
 
-A slot is declared by the module that owns it (its protocol and its default live there), e.g.
-``gostore.cluster.ring`` declares ``placement``. A policy arrives as :class:`PolicySource` (a student's source text and
-class name) and is compiled by ``gostore.usercode.loader``. Code is accepted on the authenticated control channel only,
-which its callers check.
+A slot is declared by the module that defines its interface and its default; for example, :mod:`gostore.cluster.ring`
+declares ``placement``. A policy arrives as a :class:`PolicySource` (source code and class name) and is compiled by
+:mod:`gostore.usercode.loader`. Callers must ensure that code is accepted only on the authenticated control channel.
 """
 
 from __future__ import annotations
@@ -16,10 +15,10 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """A replaceable part.
+    """An extension point of a node: its name, its default class, and the requirements for a replacement.
 
-    ``methods``: the names that a policy class must define. ``check``: a conformance test that is given the class and
-    raises ``AssertionError`` or ``PolicyError`` with a message for the student; it runs before a policy is installed.
+    ``methods`` lists the methods that a policy class must define. ``check`` is a conformance test that runs on the
+    class before it is installed, and raises ``AssertionError`` or ``PolicyError`` with a message for the student.
     """
 
     name: str
@@ -33,7 +32,7 @@ SLOTS: dict[str, Slot] = {}
 
 
 def declare_slot(slot: Slot) -> Slot:
-    """Register a slot. Raises ``ValueError`` when another one has its name."""
+    """Register and return a slot. Raises ``ValueError`` if a different slot has the same name."""
     if slot.name in SLOTS and SLOTS[slot.name] != slot:
         raise ValueError(f"slot {slot.name!r} is declared twice")
     SLOTS[slot.name] = slot
@@ -42,12 +41,12 @@ def declare_slot(slot: Slot) -> Slot:
 
 @dataclass(frozen=True, slots=True)
 class PolicySource:
-    """A class as it travels: the text that defines it with all that it uses, and its name in that text.
+    """A user's class in the form sent to nodes: its name, and source code that includes its dependencies.
 
-    ``prelude``: how many lines stand before the class; ``first_line``: the line of the user's own cell or file where
-    the class begins, so that errors name the line that the user sees. ``places``: the same for a text that was taken
-    from many cells, as (line of the source, number of the cell or 0, line there) wherever another piece begins; it does
-    not travel to nodes.
+    The other fields let errors name the line that the user sees. ``prelude`` is the number of source lines before the
+    class, and ``first_line`` the line in the user's cell or file where the class begins. For source collected from
+    several notebook cells, ``places`` has one (source line, cell number or 0, line in that cell) for the start of each
+    excerpt.
     """
 
     name: str
@@ -58,7 +57,7 @@ class PolicySource:
 
     def to_wire(self) -> dict[str, Any]:
         wire = {"name": self.name, "source": self.source, "prelude": self.prelude, "first_line": self.first_line}
-        return wire | ({"places": [list(place) for place in self.places]} if self.places else {})
+        return wire | ({"places": [list(excerpt) for excerpt in self.places]} if self.places else {})
 
     @classmethod
     def from_wire(cls, wire: Mapping[str, Any]) -> PolicySource:
@@ -75,18 +74,26 @@ class PolicySource:
         return f"<policy {self.name}>"
 
     def place_of(self, line: int) -> tuple[int, int]:
-        """The cell (0: there is one only) and the line in it, for a line of the source; (0, 0): of what it uses."""
+        """Map a line of the source to the user's (cell, line). The cell is 0 if there is only one cell or file.
+
+        Return (0, 0) if the origin is unknown, as for the dependencies in the prelude.
+        """
         places = self.places or ((1, 0, 0), (self.prelude + 1, 0, self.first_line))
-        begin, cell, first = places[max(0, bisect_right(places, line, key=lambda place: place[0]) - 1)]
+        begin, cell, first = places[max(0, bisect_right(places, line, key=lambda excerpt: excerpt[0]) - 1)]
         return (cell, first + line - begin) if first and line >= begin else (0, 0)
 
     def place(self, line: int) -> str:
-        """The same in words; empty when it is unknown."""
+        """Describe where the user sees a line of the source, such as "cell 3, line 7", or return "" if unknown."""
         cell, number = self.place_of(line)
         return "" if not number else f"cell {cell}, line {number}" if cell else f"line {number}"
 
     def place_like(self, number: int, text: str) -> str:
-        """The same for a line that has this number in its cell, and this text."""
+        """Describe the location of the line that has ``text`` and the line ``number`` within its cell.
+
+        If no single cell matches, return only the line number.
+        """
         lines = enumerate(self.source.split("\n"), 1)
-        found = {self.place(line) for line, one in lines if one.strip() == text and self.place_of(line)[1] == number}
-        return found.pop() if len(found) == 1 else f"line {number}" if number else ""
+        locations = {
+            self.place(line) for line, content in lines if content.strip() == text and self.place_of(line)[1] == number
+        }
+        return locations.pop() if len(locations) == 1 else f"line {number}" if number else ""

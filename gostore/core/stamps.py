@@ -1,8 +1,8 @@
 """Hybrid logical clocks.
 
-Kulkarni, Demirbas, Madappa, Avva, Leone: "Logical Physical Clocks" (OPODIS 2014), section 4. A stamp is one 64-bit
-integer: 48 bits of wall-clock milliseconds above a 16-bit logical counter, so that stamps compare as integers, stay
-close to wall time, and respect causality (send < receive).
+Kulkarni, Demirbas, Madappa, Avva, Leone: "Logical Physical Clocks" (OPODIS 2014), section 4. A timestamp is one 64-bit
+integer: 48 bits of wall-clock milliseconds above a 16-bit logical counter. Timestamps therefore compare as integers,
+stay close to wall time, and respect causality (send < receive).
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ from gostore.core.ports import Clock
 
 LOGICAL_BITS = 16
 
-# A peer whose clock runs ahead drags everybody's stamps with it; beyond this the stamp is ignored, not adopted.
-# Larger: tolerates worse clocks; smaller: stamps stay nearer to wall time. Milliseconds.
+# A remote timestamp more than this many milliseconds ahead is ignored, so that one fast clock cannot drag all others
+# along. A larger value tolerates worse clocks; a smaller one keeps timestamps closer to wall time.
 DRIFT_MS_MAX = 60_000
 
 
 def stamp_wall_ms(stamp: int) -> int:
-    """The wall-clock part of a stamp, in milliseconds since 1970."""
+    """Return the wall-clock part of a timestamp, in milliseconds since 1970."""
     return stamp >> LOGICAL_BITS
 
 
 class HybridClock:
-    """The clock of one node; pure: wall time is an argument, in milliseconds since 1970."""
+    """A hybrid logical clock for one node. The wall time is passed in, in milliseconds since 1970."""
 
     __slots__ = ("last",)
 
@@ -30,31 +30,34 @@ class HybridClock:
         self.last = 0
 
     def tick(self, wall_ms: int) -> int:
-        """The stamp of a local event or a send."""
+        """Advance the clock and return the timestamp for a local event or a send."""
         physical = wall_ms << LOGICAL_BITS
-        # A counter that overflows carries into the milliseconds: the order is kept, the time is a little ahead.
+        # A counter overflow carries into the milliseconds, which keeps the order but runs slightly ahead.
         self.last = physical if physical > self.last else self.last + 1
         return self.last
 
     def peek(self, wall_ms: int) -> int:
-        """The stamp of a local event that no message tells of: the clock is read and not advanced.
+        """Return the current timestamp without advancing the clock, for a local event that sends no message.
 
-        So observing a node changes no stamp that travels. It is not later than the next tick, unless the wall
-        clock is set back in between.
+        Observing a node therefore changes no timestamp in its messages. The result is not later than the next tick,
+        unless the wall clock is set back in between.
         """
         return max(self.last, wall_ms << LOGICAL_BITS)
 
     def merge(self, remote: int, wall_ms: int) -> int:
-        """The stamp of a receive: later than the sender's and than everything here."""
+        """Advance the clock for a received message, and return a timestamp later than ``remote`` and all local ones.
+
+        ``remote`` is ignored if it is more than ``DRIFT_MS_MAX`` ahead of the wall time.
+        """
         if remote > self.last and stamp_wall_ms(remote) <= wall_ms + DRIFT_MS_MAX:
             self.last = remote
-        physical = wall_ms << LOGICAL_BITS  # a tick, without the call: every message comes here
+        physical = wall_ms << LOGICAL_BITS  # tick(), inlined because this runs for every message
         self.last = physical if physical > self.last else self.last + 1
         return self.last
 
 
 class NodeStamps(HybridClock):
-    """The same with the wall clock of its node, for messages: each takes one of these calls."""
+    """A hybrid logical clock that reads its node's wall clock itself. It timestamps every message."""
 
     __slots__ = ("_clock",)
 
@@ -63,13 +66,13 @@ class NodeStamps(HybridClock):
         self._clock = clock
 
     def now(self) -> int:
-        """:meth:`peek` now."""
+        """Return the current timestamp without advancing the clock; see :meth:`peek`."""
         return self.peek(int(self._clock.wall_s() * 1000))
 
     def sent(self) -> int:
-        """:meth:`tick` now."""
+        """Advance the clock and return the timestamp for an outgoing message; see :meth:`tick`."""
         return self.tick(int(self._clock.wall_s() * 1000))
 
     def received(self, remote: int) -> int:
-        """:meth:`merge` now."""
+        """Merge the timestamp of an incoming message and return that of its receipt; see :meth:`merge`."""
         return self.merge(remote, int(self._clock.wall_s() * 1000))

@@ -1,4 +1,4 @@
-"""Where a key is: its token on the ring, and its shard. Pure."""
+"""Maps a key to its token on the consistent-hashing ring, and to its shard. Pure."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from typing import Final
 from xxhash import xxh3_64_intdigest
 
 hash_key: Final[Callable[[bytes], int]] = xxh3_64_intdigest
-"""The hash function of the ring and the shards. With another one, a cluster does not find what it has stored."""
+"""The hash function for the ring and the shards. Changing it would make existing clusters unable to find their data."""
 
 
 def token_of(key: bytes) -> int:
-    """The token of a key: its 64-bit xxh3 hash, without a seed."""
+    """Return the ring token of a key: its unseeded 64-bit xxh3 hash."""
     return hash_key(key)
 
 
 def shard_of(key: str, separator: str | None, shards: int) -> int:
-    """In which of so many shards a key is. Keys with the same text before ``separator`` are in the same one."""
+    """Return the shard of ``key``, out of ``shards``. Keys with the same prefix before ``separator`` share a shard."""
     partition = key.partition(separator)[0] if separator else key
     return token_of(partition.encode()) * shards >> 64

@@ -1,7 +1,7 @@
-"""What IPython shows of an error of the user's: their own lines and the message, without those of GoStore.
+"""Shortens tracebacks in IPython to the user's own frames and the message, hiding GoStore's frames.
 
-IPython asks an error how to show it, if it has a method ``_render_traceback_``. It does so while it handles the error,
-and again for ``%tb``, which shows everything. The traceback itself stays as it is.
+IPython calls an exception's ``_render_traceback_`` method, if it has one, while it handles the exception and again for
+``%tb``. For ``%tb``, all frames are shown. The exception's traceback is not permanently changed.
 """
 
 from __future__ import annotations
@@ -13,50 +13,50 @@ from types import MethodType, TracebackType
 
 
 def chain_of(error: BaseException) -> list[BaseException]:
-    """An error, and those from which it followed, as far as a traceback shows them."""
+    """Return ``error`` followed by its chain of causes and contexts, as far as a traceback would show them."""
     chain: list[BaseException] = []
-    found: BaseException | None = error
-    while found is not None and not any(found is one for one in chain):
-        chain.append(found)
-        found = found.__cause__ if found.__suppress_context__ else found.__context__
+    current: BaseException | None = error
+    while current is not None and not any(current is earlier for earlier in chain):
+        chain.append(current)
+        current = current.__cause__ if current.__suppress_context__ else current.__context__
     return chain
 
 
 def render(error: BaseException) -> list[str]:
-    """What IPython prints for ``error``."""
-    traces = [(one, one.__traceback__) for one in chain_of(error)]
+    """Return the traceback lines that IPython prints for ``error``, without GoStore's frames except for ``%tb``."""
+    traces = [(chained, chained.__traceback__) for chained in chain_of(error)]
     try:
-        if sys.exc_info()[1] is error:  # else it is %tb that asks
-            for one, trace in traces:
-                one.__traceback__ = _folded(trace)
+        if sys.exc_info()[1] is error:  # otherwise the caller is %tb
+            for chained, trace in traces:
+                chained.__traceback__ = _folded(trace)
         show = sys.modules["IPython"].get_ipython().InteractiveTB.structured_traceback
         lines: list[str] = show(type(error), error, error.__traceback__)
         return lines
     finally:
-        for one, trace in traces:
-            one.__traceback__ = trace
+        for chained, trace in traces:
+            chained.__traceback__ = trace
 
 
 def fold(error: BaseException) -> None:
-    """Let IPython show ``error`` so, too, if code of the user's raised it. What GoStore raised stays as it is."""
+    """Make IPython hide GoStore's frames for ``error`` if user code raised it. Other errors are left unchanged."""
     owners = [owner for frame in _frames(error.__traceback__) if (owner := _owner(frame)) != "library"]
     if "IPython" in sys.modules and owners[-1:] == ["user"] and not hasattr(error, "_render_traceback_"):
         vars(error)["_render_traceback_"] = MethodType(render, error)
 
 
 def _folded(trace: TracebackType | None) -> TracebackType | None:
-    """Without the frames of GoStore, and those of libraries that it called."""
-    kept: list[TracebackType] = []
-    own = False
+    """Return a copy of a traceback without GoStore's frames and those of the libraries that GoStore called."""
+    visible: list[TracebackType] = []
+    hidden = False
     for frame in _frames(trace):
         owner = _owner(frame)
-        own = owner == "gostore" or (own and owner == "library")
-        if not own:
-            kept.append(frame)
-    found = None
-    for frame in reversed(kept):
-        found = TracebackType(found, frame.tb_frame, frame.tb_lasti, frame.tb_lineno)
-    return found
+        hidden = owner == "gostore" or (hidden and owner == "library")
+        if not hidden:
+            visible.append(frame)
+    folded = None
+    for frame in reversed(visible):
+        folded = TracebackType(folded, frame.tb_frame, frame.tb_lasti, frame.tb_lineno)
+    return folded
 
 
 def _frames(trace: TracebackType | None) -> Iterator[TracebackType]:

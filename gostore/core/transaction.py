@@ -1,4 +1,4 @@
-"""Transactions: reads from a snapshot, private writes, one commit.
+"""Optimistic transactions: snapshot reads, buffered writes and one atomic commit.
 
     async def transfer(t: Transaction) -> None:
         t.add("accounts", "alice", -10, path=("balance",))
@@ -8,10 +8,10 @@
 
     await transact(store, transfer, pause=...)
 
-A read sees the state of its shard at the first read from it, and the transaction's own writes. All writes stay in the
-transaction until :meth:`Transaction.commit`, which raises ``Conflict`` if data that were read have changed in the
-meantime; :func:`transact` then runs the function again. The class needs only a :class:`KeyValue`. Services inside a
-node and remote clients therefore use the same code.
+A read sees the state of its shard as of the transaction's first read from that shard, plus the transaction's own
+writes. Writes are buffered until :meth:`Transaction.commit`, which raises ``Conflict`` if data that was read has
+changed in the meantime; :func:`transact` then runs the function again. The class needs only a :class:`KeyValue`, so
+services inside a node and remote clients use the same code.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from gostore.core.values import (
 T = TypeVar("T")
 
 TRANSACTION_ATTEMPTS_MAX = 16
-"""Runs of one transaction before its conflict is reported. Larger: more patience where many write the same objects."""
+"""Number of attempts at a transaction before its ``Conflict`` is raised. A larger value tolerates more contention."""
 
 Place = tuple[str, str]
 
@@ -64,14 +64,14 @@ class Transaction:
         self._reads: dict[Read, None] = {}
         self._seen: dict[Place, Versioned] = {}
         self._writes: dict[Place, list[Write]] = {}
-        # Of the writes: how many, and their size, as what is too much must not be gathered first.
+        # The number and size of the buffered writes, so that limits are enforced before too much is buffered.
         self._count = 0
         self._size = 0
         self._finished = False
 
     @property
     def reads(self) -> tuple[Read, ...]:
-        """What was read: points and ranges with their versions."""
+        """The read set: the keys and ranges that were read, with their versions."""
         return tuple(self._reads)
 
     @property
@@ -82,10 +82,10 @@ class Transaction:
     # reading
 
     async def get(self, container: str, key: str, path: Sequence[str | int] = (), default: Value = None) -> Value:
-        """The value at a path, or ``default`` if there is none. The caller may modify the result.
+        """Return the value of an object or of a path inside it, or ``default``. The caller may modify the result.
 
-        Raises ``WrongType``, ``NotFound`` (container) and ``Conflict`` (the snapshot is no longer available: run it
-        again).
+        Raises ``WrongType``, ``NotFound`` (unknown container) or ``Conflict`` (the snapshot is no longer available;
+        retry the transaction).
         """
         self._check_open()
         accessors = _accessors(path)
@@ -95,16 +95,17 @@ class Transaction:
         return default if value is MISSING else value
 
     async def exists(self, container: str, key: str) -> bool:
-        """Whether the object exists, including own writes."""
+        """Return whether the object exists, taking this transaction's own writes into account."""
         self._check_open()
         return self._with_writes((container, key), await self._read(container, key)) is not MISSING
 
     async def scan(
         self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, limit: int = SCAN_LIMIT_MAX
     ) -> list[Entry]:
-        """The first ``limit`` objects with ``prefix`` and ``start <= key < end``, including own writes.
+        """Return the first ``limit`` objects with ``prefix`` and ``start <= key < end``, including own writes.
 
-        Own writes have version 0. The commit checks the whole range: a key that was added to it is a conflict.
+        Objects written by this transaction have version 0. The commit validates the whole range, so a key that another
+        transaction adds to it causes a conflict.
         """
         self._check_open()
         _check_strings(container=container, prefix=prefix, start=start, end="" if end is None else end)
@@ -113,10 +114,10 @@ class Transaction:
         start = max(start, prefix)
         bounds = [bound for bound in (end, prefix_end(prefix) if prefix else None) if bound is not None]
         stop = min(bounds) if bounds else None
-        found: list[Entry] = []
+        entries: list[Entry] = []
         last: dict[int, RangeRead] = {}
         cursor: str | None = start
-        while cursor is not None and len(found) < limit:
+        while cursor is not None and len(entries) < limit:
             page = await self._store.scan(
                 container, prefix, start=cursor, end=end, limit=min(limit, SCAN_LIMIT_MAX), snapshot=self._snapshot
             )
@@ -124,34 +125,34 @@ class Transaction:
                 self._snapshot.setdefault(shard, index)
             for read in page.ranges:
                 before = last.get(read.shard)
-                if before is not None and before.end == read.start:  # one range, however many pages it takes
+                if before is not None and before.end == read.start:  # merge consecutive pages into one range
                     self._reads.pop(before, None)
                     count, newest = before.count + read.count, max(before.version_max, read.version_max)
                     read = RangeRead(container, before.start, read.end, read.shard, count, newest)
                 last[read.shard] = read
                 self._reads[read] = None
             upto = stop if page.next_start is None else page.next_start
-            found += self._merged(container, page.entries, cursor, upto)
+            entries += self._merged(container, page.entries, cursor, upto)
             cursor = page.next_start
-        return found[:limit]
+        return entries[:limit]
 
     async def _read(self, container: str, key: str) -> Versioned:
-        """The whole object as the snapshot has it; asked for once."""
+        """Return the whole object from the snapshot and add it to the read set. Each object is fetched only once."""
         _check_strings(container=container, key=key)
-        seen = self._seen.get((container, key))
-        if seen is None:
-            seen = await self._store.get(container, key, snapshot=self._snapshot)
-            self._snapshot.setdefault(seen.shard, seen.index)
-            self._seen[container, key] = seen
-            self._reads[PointRead(container, key, seen.version)] = None
-        return seen
+        stored = self._seen.get((container, key))
+        if stored is None:
+            stored = await self._store.get(container, key, snapshot=self._snapshot)
+            self._snapshot.setdefault(stored.shard, stored.index)
+            self._seen[container, key] = stored
+            self._reads[PointRead(container, key, stored.version)] = None
+        return stored
 
-    def _with_writes(self, place: Place, seen: Versioned) -> Value:
-        """A private copy of the object after this transaction's own writes."""
-        return self._replay(place, private_copy(seen.value) if seen.found else MISSING)
+    def _with_writes(self, object_id: Place, stored: Versioned) -> Value:
+        """Return a copy of the stored object with this transaction's buffered writes applied."""
+        return self._replay(object_id, private_copy(stored.value) if stored.found else MISSING)
 
-    def _replay(self, place: Place, root: Value) -> Value:
-        for write in self._writes.get(place, ()):
+    def _replay(self, object_id: Place, root: Value) -> Value:
+        for write in self._writes.get(object_id, ()):
             if not write.path and write.operation != "add":
                 root = private_copy(write.value) if write.operation == "set" else MISSING
                 continue
@@ -168,12 +169,12 @@ class Transaction:
 
     def _merged(self, container: str, entries: Sequence[Entry], start: str, end: str | None) -> list[Entry]:
         merged = {entry.key: entry for entry in entries}
-        for place in self._writes:
-            key = place[1]
-            if place[0] != container or key < start or (end is not None and key >= end):
+        for object_id in self._writes:
+            key = object_id[1]
+            if object_id[0] != container or key < start or (end is not None and key >= end):
                 continue
             entry = merged.pop(key, None)
-            value = self._replay(place, MISSING if entry is None else private_copy(entry.value))
+            value = self._replay(object_id, MISSING if entry is None else private_copy(entry.value))
             if value is not MISSING:
                 merged[key] = Entry(key, value, 0)
         return [merged[key] for key in sorted(merged)]
@@ -183,12 +184,12 @@ class Transaction:
     def set(self, container: str, key: str, value: Value, path: Sequence[str | int] = ()) -> None:
         """Store ``value`` as the object, or at a path within it. Missing parents within the object are created."""
         limits: Limits = getattr(self._store, "limits", WIDEST)
-        size = limits.size_of(value)  # first: all that follows takes as long as the value is large
+        size = limits.size_of(value)  # check this first: the steps below take time proportional to the size
         check_value(value)
         self._write(Write("set", container, key, private_copy(value), _accessors(path)), size)
 
     def delete(self, container: str, key: str, path: Sequence[str | int] = ()) -> None:
-        """Delete the object, or what is at a path within it. It need not exist."""
+        """Delete the object, or the value at a path within it. It need not exist."""
         self._write(Write("delete", container, key, None, _accessors(path)))
 
     def add(self, container: str, key: str, amount: float, path: Sequence[str | int] = ()) -> None:
@@ -200,22 +201,22 @@ class Transaction:
         self._check_open()
         _check_strings(container=write.container, key=write.key)
         check_path(write.path)
-        place = (write.container, write.key)
-        # Whatever was written to this object before may be overwritten as a whole.
+        object_id = (write.container, write.key)
+        # Setting or deleting the whole object supersedes all earlier writes to it.
         whole = not write.path and write.operation != "add"
-        former = self._writes.get(place, []) if whole else []
-        count = self._count - len(former) + 1
-        size += self._size - sum(size_at_least(earlier.value, TRANSACTION_SIZE_BYTES_MAX) for earlier in former)
+        replaced = self._writes.get(object_id, []) if whole else []
+        count = self._count - len(replaced) + 1
+        size += self._size - sum(size_at_least(earlier.value, TRANSACTION_SIZE_BYTES_MAX) for earlier in replaced)
         limits: Limits = getattr(self._store, "limits", WIDEST)
         limits.check_operations(len(self._reads) + count)
         limits.check_size(size)
         if whole:
-            self._writes[place] = [write]
+            self._writes[object_id] = [write]
         else:
-            self._writes.setdefault(place, []).append(write)
+            self._writes.setdefault(object_id, []).append(write)
         self._count, self._size = count, size
 
-    # ending
+    # commit and abort
 
     async def commit(self, *, timeout_s: float | None = None) -> Committed:
         """Commit all writes atomically. Raises ``Conflict``; then nothing was written.
@@ -248,14 +249,14 @@ class Transaction:
 
 
 def _check_strings(**arguments: Any) -> None:
-    """Raises ``BadRequest``."""
+    """Raise ``BadRequest``, naming the argument, unless all arguments are strings."""
     for name, text in arguments.items():
         if not isinstance(text, str):
             raise BadRequest(f"{name}: expected a string, not {kind_of(text)}")
 
 
 def _accessors(path: Any) -> Path:
-    """Raises ``BadRequest``."""
+    """Return ``path`` as a tuple. Raises ``BadRequest`` unless it is a list or tuple of strings and integers."""
     if not isinstance(path, (list, tuple)):
         raise BadRequest(f"path: expected a list or tuple of names and numbers, not {kind_of(path)}")
     for part in path:

@@ -1,16 +1,15 @@
-"""Every public coroutine of a handle has a ``_sync`` twin, so that a notebook, a script and a REPL can all use it.
+"""Blocking ``_sync`` wrappers for the public coroutines of handles, so that notebooks, scripts and REPLs can use them.
 
-Inspired by ipyparallel's ``_async.py``, with two differences. The twin is declared, one line under its coroutine, so
-that type checkers and editors see its signature:
+Inspired by ipyparallel's ``_async.py``, with two differences. First, each wrapper (a *twin*) is declared explicitly
+below its coroutine, so that type checkers and editors see its signature:
 
     class FsHandle(SyncTwins):
         async def read(self, path: str) -> bytes: ...
         read_sync = sync_twin(read)
 
-And both forms go through a :class:`Runner`, which decides where the coroutine runs: in the process world on the one
-background loop of this interpreter, in the simulated world on the loop of virtual time. A subclass may override the
-coroutine; the twin it inherits calls the override. A public coroutine without a twin is an error where its class is
-made.
+Second, both forms go through a :class:`Runner`, which decides where the coroutine runs: on the interpreter's background
+event loop for a real cluster, or on the virtual-time loop for a simulated one. If a subclass overrides the coroutine,
+the inherited wrapper calls the override. Defining a class with a public coroutine but no wrapper raises ``TypeError``.
 """
 
 from __future__ import annotations
@@ -29,19 +28,19 @@ _DISPATCHED: Final = "__gostore_dispatched__"
 
 
 class Runner(Protocol):
-    """Where the coroutines of handles run."""
+    """Runs the coroutines of handles on the right event loop, for both async and blocking callers."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        """Run it to its end from the caller's own event loop (which may be another one than the runner's)."""
+        """Run a coroutine to completion and await its result. The caller may be on a different event loop."""
         ...
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        """Run it to its end while the calling thread waits. An interrupt ends the coroutine, then the wait."""
+        """Run a coroutine to completion, blocking the calling thread. An interrupt cancels the coroutine first."""
         ...
 
 
 class SyncTwins:
-    """Base of handles: its public coroutines and async generators run in :attr:`_runner`."""
+    """Base class for handles whose public async methods run through :attr:`_runner` and have ``_sync`` wrappers."""
 
     _runner: Runner
 
@@ -63,10 +62,10 @@ class SyncTwins:
 def sync_twin(
     function: Callable[Concatenate[S, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[S, P], T]:
-    """The blocking twin of the coroutine method ``function``, with its signature and documentation."""
+    """Return a blocking wrapper for the coroutine method ``function``, with the same signature and docstring."""
 
     def twin(self: S, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        # By name: a subclass may have overridden the coroutine.
+        # Look it up by name, because a subclass may have overridden the coroutine.
         coroutine: Coroutine[Any, Any, T] = getattr(self, function.__name__)(*args, **kwargs)
         return self._runner.run_sync(coroutine)
 
@@ -76,7 +75,7 @@ def sync_twin(
 def sync_iterator_twin(
     function: Callable[Concatenate[S, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[S, P], Iterator[T]]:
-    """The blocking twin of the async generator method ``function``."""
+    """Return a blocking generator method that wraps the async generator method ``function``."""
 
     def twin(self: S, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         iterator = getattr(self, function.__name__)(*args, **kwargs)
@@ -98,7 +97,7 @@ def _describe(twin: Any, function: Any) -> Any:
     twin.__doc__ = (
         f"{inspect.cleandoc(function.__doc__ or '')}\n\nBlocks until it is done; the same as ``{function.__name__}``."
     )
-    # An abstract coroutine makes its class abstract; its twin has nothing to be filled in.
+    # The wrapper of an abstract coroutine is not abstract: subclasses override only the coroutine.
     twin.__dict__.pop("__isabstractmethod__", None)
     return twin
 

@@ -1,11 +1,12 @@
-"""Nested values and the places inside them.
+"""Nested values: validation, serialization, and reading and writing at a path.
 
-A path of accessors walks from the root of a value inwards: a name into a map, a number into an array. Writing creates
-what is missing on the way (a number makes an array, a name a map); a null counts as missing, because that is what fills
-the gaps of an array. Meeting anything else of the wrong kind raises ``WrongType``, which says where and what was met.
+A path is a sequence of *accessors* that leads from the root of a value inwards: a string selects a key of a map, and an
+integer an index of an array. Writing creates missing parents, an array for an integer and a map for a string. Null
+counts as missing, because it fills the gaps in arrays. Any other value of the wrong type raises ``WrongType``, which
+names the location and the type found.
 
-Values travel and rest packed (msgpack); :func:`pack` is the one gate through which a value enters the system. What
-went through it needs no second look: :func:`pack_checked`.
+Values are sent and stored as msgpack. Every value enters the system through :func:`pack`, which validates it.
+:func:`pack_checked` skips the validation for values that have already passed it.
 """
 
 from __future__ import annotations
@@ -20,17 +21,17 @@ from gostore.core.errors import BadRequest, TooLarge, WrongType
 from gostore.core.keyvalue import Path, Value
 
 DEPTH_MAX = 64
-"""Nesting of a value and length of a path. More would let a small value exhaust the stack of the code that walks it."""
+"""Maximum nesting depth of a value and length of a path, so that a small value cannot overflow the stack."""
 
 ARRAY_INDEX_MAX = 65_535
-"""The greatest number a path may hold: writing there fills the array with nulls up to it."""
+"""The largest array index allowed in a path. Writing at an index pads the array with nulls up to it."""
 
 INT_MIN: Final = -(1 << 63)
 INT_MAX: Final = (1 << 64) - 1
 
 
 class Missing:
-    """The type of :data:`MISSING`: nothing is at this place."""
+    """The type of :data:`MISSING`, the sentinel for "no value at this path", as distinct from null."""
 
     __slots__ = ()
 
@@ -42,7 +43,7 @@ MISSING: Final = Missing()
 
 
 def kind_of(value: Value) -> str:
-    """What a value is, in the words of the error messages."""
+    """Return the name of a value's type as used in error messages, such as "an integer" or "a map"."""
     if value is None:
         return "null"
     for kinds, name in _KIND_NAMES:
@@ -67,7 +68,7 @@ def describe_path(path: Path) -> str:
 
 
 def check_path(path: Path) -> None:
-    """Raises ``BadRequest`` for a path that no value can have."""
+    """Raise ``BadRequest`` if the path is too long or has an array index out of range."""
     if len(path) > DEPTH_MAX:
         raise BadRequest(f"a path of {len(path)} accessors; at most {DEPTH_MAX} are allowed")
     for part in path:
@@ -82,7 +83,7 @@ def _wrong(met: Value, path: Path, depth: int) -> WrongType:
 
 
 def get_at(root: Value, path: Path) -> Value:
-    """What is at ``path``, or :data:`MISSING`. Raises ``WrongType`` where an accessor does not fit what it meets."""
+    """Return the value at ``path``, or :data:`MISSING`. Raises ``WrongType`` if an accessor meets the wrong type."""
     value = root
     for depth, part in enumerate(path):
         if value is None:
@@ -101,27 +102,27 @@ def get_at(root: Value, path: Path) -> Value:
 
 
 def _parent(root: Value, path: Path) -> tuple[Value, dict[str, Value] | list[Value]]:
-    """The (possibly new) root, and the map or array that holds the last accessor; makes what is missing."""
-    holder: list[Value] = [root]  # so that the root itself is a place like any other
-    place: int | str = 0
+    """Create the missing parents along ``path``. Return the (possibly new) root and the innermost map or array."""
+    holder: list[Value] = [root]  # wrapped, so that the root can be replaced like any other element
+    accessor: int | str = 0
     container: Any = holder
     for depth, part in enumerate(path):
-        value = container[place]
+        value = container[accessor]
         wanted: type = list if isinstance(part, int) else dict
         if value is None:
-            value = container[place] = wanted()
+            value = container[accessor] = wanted()
         elif not isinstance(value, wanted):
             raise _wrong(value, path, depth)
         if isinstance(part, int):
             value.extend([None] * (part + 1 - len(value)))
         elif depth < len(path) - 1:
             value.setdefault(part, None)
-        container, place = value, part
+        container, accessor = value, part
     return holder[0], container
 
 
 def padding(root: Value, path: Path) -> int:
-    """How many nulls :func:`set_at` would fill arrays with in front of what it puts at ``path`` or on the way there."""
+    """Return how many nulls :func:`set_at` would add to arrays as padding in order to write at ``path``."""
     value = root
     for depth, part in enumerate(path):
         if value is None:
@@ -133,12 +134,12 @@ def padding(root: Value, path: Path) -> int:
         elif isinstance(part, str) and isinstance(value, dict):
             value = value.get(part)
         else:
-            return 0  # it will be refused
+            return 0  # the write will fail with WrongType
     return 0
 
 
 def set_at(root: Value, path: Path, value: Value) -> Value:
-    """The root with ``value`` at ``path``. ``root`` itself is changed: give it a private copy (an unpacked one)."""
+    """Store ``value`` at ``path`` and return the root. ``root`` is modified in place, so pass a private copy."""
     if not path:
         return value
     root, container = _parent(root, path)
@@ -147,7 +148,7 @@ def set_at(root: Value, path: Path, value: Value) -> Value:
 
 
 def delete_at(root: Value, path: Path) -> Value:
-    """The root without what is at ``path``; absent is fine. Later items of an array move up. Changes ``root``."""
+    """Delete the value at ``path``, if any, in place, and return the root. Later array items move forward."""
     if not path:
         return None
     container = get_at(root, path[:-1])
@@ -169,9 +170,9 @@ def is_number(value: Value) -> bool:
 
 
 def add_at(root: Value, path: Path, amount: Value) -> Value:
-    """The root with ``amount`` added to the number at ``path`` (missing and null count as 0). Changes ``root``.
+    """Add ``amount`` to the number at ``path``, in place, and return the root. Missing and null count as 0.
 
-    Raises ``WrongType`` where no number stands, ``BadRequest`` when the sum leaves 64 bits or is no number.
+    Raises ``WrongType`` if the value is not a number, and ``BadRequest`` if the sum overflows 64 bits or is NaN.
     """
     if not is_number(amount):
         raise WrongType(f"add takes a number, not {kind_of(amount)}")
@@ -189,10 +190,10 @@ def add_at(root: Value, path: Path, amount: Value) -> Value:
 
 
 def check_value(value: Value, depth: int = 0, path: Path = ()) -> None:
-    """Raises ``BadRequest`` for what cannot be stored inside ``depth`` arrays and maps; it says where that is.
+    """Raise ``BadRequest``, naming the location, if ``value`` or any part of it cannot be stored.
 
-    ``path``: the place in the object that the value is for. One level at a time, so that depth is bounded by the loop
-    and not by the stack.
+    ``depth`` is the number of arrays and maps that will enclose the value, and ``path`` its location in the object. The
+    check is iterative, so deep nesting cannot overflow the stack.
     """
     if type(value) in (str, bytes) and depth < DEPTH_MAX:
         return
@@ -221,7 +222,7 @@ def check_value(value: Value, depth: int = 0, path: Path = ()) -> None:
 
 ALLOWED: Final = "values are null, booleans, integers, floats, strings, bytes, arrays and maps"
 
-# By the name of the type, as the packages that some come from are not to be imported for that.
+# Conversion advice for unsupported types, keyed by type name so that their packages need not be imported.
 _INSTEAD: Final = {
     "Decimal": "str(x), or float(x)",
     "Fraction": "str(x), or float(x)",
@@ -243,21 +244,21 @@ _INSTEAD: Final = {
 
 
 def _refusal(value: Value, path: Path) -> BadRequest:
-    """What is wrong with a value, and where: the first thing in the order in which it is written."""
+    """Return the error for the first part of ``value``, in document order, that cannot be stored."""
     todo: list[tuple[Path, Value]] = [(path, value)]
     while todo:
-        place, item = todo.pop()
+        item_path, item = todo.pop()
         if why := _fault(item):
-            return BadRequest(f"at {describe_path(place)}: {why}" if place else why, path=list(place))
+            return BadRequest(f"at {describe_path(item_path)}: {why}" if item_path else why, path=list(item_path))
         if isinstance(item, dict):
-            todo += reversed([((*place, key), part) for key, part in item.items()])
+            todo += reversed([((*item_path, key), part) for key, part in item.items()])
         elif isinstance(item, (list, tuple)):
-            todo += reversed([((*place, index), part) for index, part in enumerate(item)])
+            todo += reversed([((*item_path, index), part) for index, part in enumerate(item)])
     raise AssertionError("check_value() found something")
 
 
 def _fault(item: Value) -> str:
-    """Why this cannot be stored, whatever is in it; empty when it can."""
+    """Return why ``item`` cannot be stored, or "" if it can. Nested values are not examined."""
     if isinstance(item, dict):
         for key in item:
             if not isinstance(key, str):
@@ -288,13 +289,13 @@ def _is_utf8(text: str) -> bool:
 
 
 def pack(value: Value, size_bytes_max: int) -> bytes:
-    """The packed form. Raises ``BadRequest`` for what cannot be stored, ``TooLarge`` above ``size_bytes_max``."""
+    """Validate and serialize a value. Raises ``BadRequest`` if it cannot be stored and ``TooLarge`` above the limit."""
     check_value(value)
     return pack_checked(value, size_bytes_max)
 
 
 def pack_checked(value: Value, size_bytes_max: int, path: Path = ()) -> bytes:
-    """As :func:`pack`, for a value whose parts passed :func:`check_value`: it costs several times what packing does."""
+    """Serialize a value whose parts already passed :func:`check_value`, which is several times slower than packing."""
     try:
         packed = packing.pack(value)
     except UnicodeEncodeError:
@@ -307,7 +308,7 @@ def pack_checked(value: Value, size_bytes_max: int, path: Path = ()) -> bytes:
 
 
 def private_copy(value: Value) -> Value:
-    """A copy as :func:`unpack` would make it, of a value that passed :func:`check_value`."""
+    """Return a deep copy of a validated value, with the types that :func:`unpack` would return."""
     if isinstance(value, dict):
         return {key: private_copy(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
@@ -318,12 +319,12 @@ def private_copy(value: Value) -> Value:
 
 
 def unpack(packed: bytes) -> Value:
-    """A fresh copy of a value that :func:`pack` made."""
+    """Deserialize the output of :func:`pack` into a new value."""
     return msgpack.unpackb(packed, raw=False, strict_map_key=True)
 
 
 def check_text(name: str, text: str, size_bytes_max: int) -> None:
-    """Raises ``BadRequest`` for a key or name that is empty or not UTF-8, ``TooLarge`` for one that is too long."""
+    """Validate a key or name. Raises ``BadRequest`` if it is empty or not UTF-8, and ``TooLarge`` if it is too long."""
     if not text:
         raise BadRequest(f"{name} is empty")
     try:
