@@ -1,1 +1,1 @@
-"""Benchmarks: ``gostore bench`` compares with named peers in the same run."""
+"""The benchmarks of ``gostore bench``, which measure GoStore and comparable systems (*peers*) in the same run."""

@@ -1,4 +1,4 @@
-"""What every benchmark returns: its cases, each a figure of ours beside that of a peer."""
+"""The result format of all benchmarks: a list of cases, each comparing GoStore's measurement with a peer's."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Case = dict[str, Any]
 
 
 def check_peers(peers: Iterable[str], known: Collection[str]) -> None:
-    """Raises ``BadRequest`` for an unknown peer."""
+    """Raise ``BadRequest`` if a system named with ``--vs`` is not in ``known``."""
     for peer in peers:
         if peer not in known:
             raise BadRequest(f"--vs {peer}: unknown peer; known are {', '.join(known)}")
@@ -27,7 +27,10 @@ def case(
     digits: int | None = None,
     less_is_better: bool = False,
 ) -> Case:
-    """``digits`` behind the point; None: a whole number. A ratio above 1 means that ours is better."""
+    """Build one result row of a benchmark. A ``ratio`` above 1 means that GoStore is better than the peer.
+
+    Values are rounded to ``digits`` decimal places, or to integers if it is None.
+    """
     ratio = None
     if peer is not None:
         ratio = round(peer / max(ours, 1e-9) if less_is_better else ours / peer, 2)

@@ -1,14 +1,15 @@
-"""``gostore bench db``: writes that a majority has synced, and linearizable reads, beside other stores.
+"""``gostore bench db``: the throughput of majority-synced writes and linearizable reads, compared with other stores.
 
-Three members each, one consensus group, 64-byte values, and clients in processes of their own that talk to the leader
-(:mod:`gostore.bench.load`): with 64 clients in two processes, and with one. The rounds alternate between the
-stores, so that all meet the same noise. How often a store syncs is read from its own counters before and after, and
-stands beside the figures: to check it, ``strace -f -c -e trace=fsync,fdatasync -p PID``.
+Each replicated store has three members and one consensus group, and values have 64 bytes. Clients run in separate
+processes and talk to the leader (:mod:`gostore.bench.load`), first 64 clients in two processes and then a single
+client. Rounds alternate between the stores, so that all see the same noise. The syncs per write are taken from each
+store's own counters and printed with the results; verify them with ``strace -f -c -e trace=fsync,fdatasync -p PID``.
 
-*Recovery* of a million entries: :mod:`gostore.bench.recovery`.
+The benchmark also measures the *recovery* of a million log entries; see :mod:`gostore.bench.recovery`.
 
-*etcd* promises what we do. *Redis* (one server, ``appendfsync always``) and *PySyncObj* (a tick of 1 ms, syncs nothing)
-promise less and stand there for orientation. A peer that is not there is skipped with what to install.
+*etcd* gives the same guarantees as GoStore. *Redis* (one server, ``appendfsync always``) and *PySyncObj* (1 ms tick, no
+syncs) give weaker guarantees and are included only for reference. A peer that is not installed is skipped, with
+installation instructions.
 """
 
 from __future__ import annotations
@@ -36,11 +37,14 @@ ENTRIES: Final = 1_000_000
 RECOVERY_S_MAX: Final = 20.0
 
 TARGETS: Final[dict[tuple[int, str], float]] = {(64, "put"): 1.5, (64, "get"): 1.5, (1, "put"): 1.0, (1, "get"): 1.0}
-"""Ratios to etcd that the project has set itself."""
+"""The project's target throughput as a multiple of etcd's, by (number of clients, operation)."""
 
 
 def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """The cases of the benchmark: medians of ``rounds``. Raises ``BadRequest`` for an unknown peer."""
+    """Run the database benchmark and return its cases, as medians of ``rounds`` rounds.
+
+    Raises ``BadRequest`` for an unknown peer.
+    """
     check_peers(peers, PEERS)
     rates: dict[tuple[str, int, str], list[float]] = {}
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
@@ -60,7 +64,7 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
                     for store in (store for store in stores if operation in store.operations):
                         result = measure(store, operation, clients)
                         rates.setdefault((store.name, clients, operation), []).append(result["rate"])
-                        synced = f", {result['syncs']:.2f} syncs a put" if "syncs" in result else ""
+                        synced = f", {result['syncs']:.2f} syncs per put" if "syncs" in result else ""
                         progress(
                             f"round {number + 1} of {rounds}: {store.name}, {clients} clients, {operation}: "
                             f"{result['rate']:,.0f}/s, p50 {result['p50_ms']:.2f} ms, p99 {result['p99_ms']:.2f} ms"
@@ -73,7 +77,7 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
         for store in stores[1:] or stores
         if operation in store.operations
     ]
-    progress(f"now the recovery of {ENTRIES:,} entries")
+    progress(f"measuring the recovery of {ENTRIES:,} entries")
     seconds = recovery_s(ENTRIES)
     name = f"recovery, {ENTRIES:,} entries"
     return [*cases, case(name, "s", seconds, RECOVERY_S_MAX, "target", digits=1, less_is_better=True)]
@@ -89,24 +93,28 @@ def _case(rates: dict[tuple[str, int, str], list[float]], peer: str, clients: in
 
 
 def measure(store: Contender, operation: str, clients: int) -> dict[str, float]:
-    """One run: ``rate`` (1/s), ``p50_ms``, ``p99_ms`` (the greatest of the processes); ``syncs`` a put, if known."""
+    """Run one load against a store, and return ``rate`` (operations per second), ``p50_ms`` and ``p99_ms``.
+
+    The latencies are the worst among the client processes. For puts, ``syncs`` is the number of syncs per put, if the
+    store reports it.
+    """
     before = store.syncs()
     with _loads(store, operation, clients, min(store.processes, clients)) as processes:
         results = _go(processes)
     after, operations = store.syncs(), sum(result["operations"] for result in results)
-    found = {
+    metrics = {
         "rate": sum(result["operations"] / result["seconds"] for result in results),
         "p50_ms": max(result["latency_ms"][0] for result in results),
         "p99_ms": max(result["latency_ms"][1] for result in results),
     }
     if operation == "put" and before is not None and after is not None:
-        found["syncs"] = (after - before) / max(operations, 1)
-    return found
+        metrics["syncs"] = (after - before) / max(operations, 1)
+    return metrics
 
 
 @contextmanager
 def _loads(store: Contender, operation: str, clients: int, processes: int) -> Iterator[list[subprocess.Popen[str]]]:
-    """Client processes that are connected."""
+    """Start the client processes for one load, and yield them once they are connected."""
     with ExitStack() as stack:
         started = []
         for at in store.specs(processes):

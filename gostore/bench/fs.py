@@ -1,8 +1,9 @@
-"""``gostore bench fs``: a large file and many small ones, beside plain code that gives the same promise.
+"""``gostore bench fs``: throughput for one large file and many small ones, compared with a local baseline.
 
-The plain code hashes what it reads, writes three copies and syncs them, in one process; and reads one copy back,
-verifying it. Ours has three nodes, so it moves each byte between processes as well. The rounds alternate between the
-two, with new content each time, as a cluster recognises what it has stored already.
+The baseline ("plain code") gives the same guarantees in one process: it hashes the content, writes three copies and
+syncs them, and reads one copy back and verifies it. GoStore has three nodes, so it also moves each byte between
+processes. Rounds alternate between the two and use new content each time, because a cluster deduplicates content that
+it has already stored.
 """
 
 from __future__ import annotations
@@ -29,15 +30,18 @@ LARGE_BYTES: Final = 256 * 1024 * 1024
 PIECE_BYTES: Final = 1024 * 1024
 COPIES: Final = 3
 SMALL_BYTES: Final = 4098
-"""Just above what the first version kept in a header."""
+"""Size of the small files: just above the limit up to which the first release stored content in the file header."""
 SMALL_FILES: Final = 1024
 IN_FLIGHT: Final = 64
 TARGETS: Final = {"write": 0.7, "read": 0.5}
-"""Of the rate of plain code."""
+"""The project's target throughput for the large file, as a fraction of the local baseline's."""
 
 
 def bench_fs(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """The cases of the benchmark: medians of ``rounds``. Raises ``BadRequest`` for any peer: there is just one."""
+    """Run the file system benchmark and return its cases, as medians of ``rounds`` rounds.
+
+    Raises ``BadRequest`` if ``peers`` is not empty, because the only comparison is the local baseline.
+    """
     if peers:
         raise BadRequest(f"--vs {','.join(peers)}: `bench fs` is always compared with plain code; leave out --vs")
     rates: dict[str, list[float]] = {}
@@ -63,30 +67,30 @@ def bench_fs(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
             create = partial(cluster.fs.write_many_sync, files.items(), in_flight=IN_FLIGHT)
             note("creates", SMALL_FILES, timed(create), "files/s")
             note("reads", SMALL_FILES, asyncio.run(read(cluster.fs, files)), "files/s")
-    return _cases({name: statistics.median(found) for name, found in rates.items()})
+    return _cases({name: statistics.median(samples) for name, samples in rates.items()})
 
 
 def _cases(rates: dict[str, float]) -> list[Case]:
     cases: list[Case] = []
-    for what, target in TARGETS.items():
-        ours, peer = rates[what], rates[f"plain {what}"]
-        name = f"{what} {LARGE_BYTES // 2**20} MiB"
+    for operation, target in TARGETS.items():
+        ours, peer = rates[operation], rates[f"plain {operation}"]
+        name = f"{operation} {LARGE_BYTES // 2**20} MiB"
         cases.append(case(name, "MB/s", ours, peer, "plain code", digits=1) | {"target": target})
-    for what in ("creates", "reads"):
-        name = f"{what} of {SMALL_BYTES:,} B, {IN_FLIGHT} in flight"
-        cases.append({"name": name, "unit": "1/s", "ours": round(rates[what]), "peer": None, "ratio": None})
+    for operation in ("creates", "reads"):
+        name = f"{operation} of {SMALL_BYTES:,} B, {IN_FLIGHT} in flight"
+        cases.append({"name": name, "unit": "1/s", "ours": round(rates[operation]), "peer": None, "ratio": None})
     return cases
 
 
 def timed(job: Callable[[], object]) -> float:
-    """Seconds."""
-    begun_s = time.perf_counter()
+    """Call ``job`` and return the elapsed time in seconds."""
+    started_s = time.perf_counter()
     job()
-    return time.perf_counter() - begun_s
+    return time.perf_counter() - started_s
 
 
 def fill(file: Path, size: int) -> None:
-    """With bytes that no other file has."""
+    """Fill ``file`` with ``size`` random bytes, rounded up to a whole MiB, so that it cannot be deduplicated."""
     with file.open("wb") as out:
         for _ in range(0, size, PIECE_BYTES):
             out.write(os.urandom(PIECE_BYTES))
@@ -116,13 +120,13 @@ def plain_read(copy: Path) -> None:
 
 def count(pieces: Iterable[bytes]) -> None:
     if sum(map(len, pieces)) != LARGE_BYTES:
-        raise AssertionError("the file has another size than what was written")
+        raise AssertionError("the size of the file read back differs from the size written")
 
 
 async def read(fs: FsHandle, files: Mapping[str, bytes]) -> float:
-    """Seconds for all."""
-    begun_s = time.perf_counter()
+    """Read and verify all ``files``, and return the elapsed time in seconds."""
+    started_s = time.perf_counter()
     async for path, content in fs.read_many(files, in_flight=IN_FLIGHT):
         if content != files[path]:
             raise AssertionError(f"{path} does not hold what was written")
-    return time.perf_counter() - begun_s
+    return time.perf_counter() - started_s

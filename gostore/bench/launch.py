@@ -1,8 +1,8 @@
-"""``gostore bench launch``: start-up time, memory and idle cost, beside named peers in the same run.
+"""``gostore bench launch``: a cluster's startup time, memory and idle CPU use, compared with peers in the same run.
 
-Every start is measured from outside: a cold interpreter is started, and the clock runs until it says that it is ready.
-Ours is ready when all members see all and one write was acknowledged by three replicas; dask's ``LocalCluster`` when
-all its workers are there. The rounds alternate between us and the peer, so that both meet the same noise.
+Startup is timed from outside, from starting a fresh interpreter until it reports that it is ready. GoStore is ready
+when all members see each other and three replicas have acknowledged one write. Dask's ``LocalCluster`` is ready when
+all its workers have joined. Rounds alternate between GoStore and the peer, so that both see the same noise.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from gostore.install import how_to_install
 
 START_TIMEOUT_S = 120.0
 IDLE_S = 10.0
-"""How long the idle cost is watched. Longer: a steadier figure."""
+"""Seconds for which the idle CPU use is measured. A longer time gives a steadier result."""
 
-# Each program prints one JSON line when it is ready, then waits for a line on its standard input, then prints another.
+# Each program prints one JSON line when it is ready, and exits after reading a line from its standard input.
 OURS = """
 import json, sys
 import gostore as gs
@@ -50,7 +50,10 @@ PEERS = {"dask": ("distributed", DASK)}
 
 
 def bench_launch(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """The cases of the benchmark. Raises ``BadRequest`` for an unknown peer and ``NotSupported`` for an absent one."""
+    """Run the startup benchmark and return its cases.
+
+    Raises ``BadRequest`` for an unknown peer and ``NotSupported`` for one that is not installed.
+    """
     _psutil()
     check_peers(peers, PEERS)
     for peer in peers:
@@ -91,8 +94,8 @@ def _psutil() -> Any:
 
 @contextmanager
 def _running(code: str) -> Iterator[tuple[float, dict[str, Any]]]:
-    """A cold interpreter that runs a program: seconds until it says that it is ready, and what it says."""
-    begun = time.perf_counter()
+    """Run ``code`` in a fresh interpreter, and yield the seconds until it reported readiness and its JSON report."""
+    started_s = time.perf_counter()
     process = subprocess.Popen(
         [sys.executable, "-P", "-c", code],
         stdin=subprocess.PIPE,
@@ -102,7 +105,7 @@ def _running(code: str) -> Iterator[tuple[float, dict[str, Any]]]:
     )
     assert process.stdout is not None
     line = process.stdout.readline()
-    ready_s = time.perf_counter() - begun
+    ready_s = time.perf_counter() - started_s
     if not line.startswith("{"):
         _, errors = process.communicate(timeout=START_TIMEOUT_S)
         raise Unavailable(f"a benchmarked program did not start: {errors.strip()[-500:]}")
@@ -122,13 +125,13 @@ def _time_start(code: str) -> float:
 
 
 def _memory_and_idle() -> tuple[float, float]:
-    """(proportional memory of a node in MB, processor time of five idle nodes in percent of one core)."""
+    """Return a node's mean memory (PSS) in MB, and the CPU use of five idle nodes in percent of one core."""
     psutil = _psutil()
-    with _running(OURS.format(nodes=5)) as (_, answer):
-        nodes = [psutil.Process(pid) for pid in answer["pids"]]
-        before, begun = _cpu_s(nodes), time.perf_counter()
+    with _running(OURS.format(nodes=5)) as (_, report):
+        nodes = [psutil.Process(pid) for pid in report["pids"]]
+        before, started_s = _cpu_s(nodes), time.perf_counter()
         time.sleep(IDLE_S)
-        idle = (_cpu_s(nodes) - before) / (time.perf_counter() - begun)
+        idle = (_cpu_s(nodes) - before) / (time.perf_counter() - started_s)
         memory = statistics.mean(node.memory_full_info().pss for node in nodes)
     return memory / 1e6, idle * 100
 
@@ -138,9 +141,9 @@ def _cpu_s(processes: Sequence[Any]) -> float:
 
 
 def _time_import() -> float:
-    """The time of ``import gostore`` alone, measured inside a cold interpreter."""
+    """Return the seconds that ``import gostore`` takes, measured inside a fresh interpreter."""
     code = "import time; t = time.perf_counter(); import gostore; print(time.perf_counter() - t)"
-    answer = subprocess.run(
+    completed = subprocess.run(
         [sys.executable, "-P", "-c", code], capture_output=True, text=True, check=True, timeout=START_TIMEOUT_S
     )
-    return float(answer.stdout)
+    return float(completed.stdout)

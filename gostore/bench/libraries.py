@@ -1,14 +1,14 @@
-"""The two processes of one run of ``gostore bench rpc``: a server that returns what it is sent, and its client.
+"""The echo server and the client of ``gostore bench rpc``, with an adapter for each RPC library.
 
     python -m gostore.bench.libraries server gostore
     python -m gostore.bench.libraries client gostore '{"port": 4000, ...}'
 
-Each library is used as its manual recommends for asyncio, with uvloop where it runs on it, and every call is awaited by
-a coroutine of its own. So many coroutines (``calls``) each have one call in flight and start the next when the answer
-is there; the payload is ``size`` random bytes (for aiorpcX, which speaks JSON, as many letters).
+Each library is used as its manual recommends for asyncio, on uvloop where possible. The client is a closed loop: each
+of ``calls`` coroutines keeps one call in flight and starts the next when the reply arrives. The payload is ``size``
+random bytes, or as many letters for aiorpcX, which uses JSON.
 
-The server prints one line of JSON with its ``port``; the client prints ``operations``, ``seconds``, ``processor_s``
-(its own processor time) and ``latency_ms`` (p50 and p99). Both run until they are killed, so that their memory can be
+The server prints one JSON line with its ``port``. The client prints ``operations``, ``seconds``, ``processor_s`` (its
+own CPU time) and ``latency_ms`` (p50 and p99). Both keep running until they are killed, so that their memory use can be
 read.
 """
 
@@ -32,7 +32,11 @@ MESSAGE_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024
 
 
 class Library(Protocol):
-    """``serve`` returns the port; ``connect`` comes before the first ``call``, which returns what came back."""
+    """The adapter interface for an RPC library under test.
+
+    ``serve`` starts an echo server and returns its port. ``connect`` must precede the first ``call``, which returns the
+    echoed payload.
+    """
 
     async def serve(self) -> int: ...
     async def connect(self, port: int) -> None: ...
@@ -40,7 +44,7 @@ class Library(Protocol):
 
 
 class Endpoints:
-    """An endpoint as every node has it, with all it does for a call: encryption, at most once, deadlines, stamps."""
+    """The adapter for GoStore's RPC endpoint, with encryption, at-most-once execution, deadlines and timestamps."""
 
     def __init__(self) -> None:
         from gostore.client.connection import client_env
@@ -50,6 +54,8 @@ class Endpoints:
 
         @service("bench")
         class Echo:
+            """The service that returns a request's data unchanged."""
+
             @remote
             async def echo(self, call: Call) -> Reply:
                 return Reply(None, call.data)
@@ -78,7 +84,7 @@ class Endpoints:
 
 
 class AiorpcX:
-    """JSON-RPC 2.0 over TCP."""
+    """The adapter for aiorpcX, which speaks JSON-RPC 2.0 over TCP."""
 
     async def serve(self) -> int:
         import aiorpcx
@@ -87,7 +93,7 @@ class AiorpcX:
             return payload
 
         class EchoSession(aiorpcx.RPCSession):  # type: ignore[misc]
-            cost_hard_limit = 0  # it slows down and cuts off busy clients by default
+            cost_hard_limit = 0  # by default, aiorpcX throttles and disconnects busy clients
             max_response_size = MESSAGE_SIZE_BYTES_MAX
 
             async def handle_request(self, request: Any) -> Any:
@@ -102,14 +108,14 @@ class AiorpcX:
         self._session = await aiorpcx.connect_rs(HOST, port).__aenter__()
         self._session.cost_hard_limit = 0
         self._session.sent_request_timeout = 60.0
-        self._session._outgoing_concurrency.set_target(1024)  # by default fewer calls are in flight than we start
+        self._session._outgoing_concurrency.set_target(1024)  # the default allows too few calls in flight
 
     async def call(self, payload: Any) -> Any:
         return await self._session.send_request("echo", [payload])
 
 
 class Rpyc:
-    """It has threads instead of coroutines: answers come in a thread that serves the connection."""
+    """The adapter for RPyC, which uses threads: replies arrive in a thread that serves the connection."""
 
     async def serve(self) -> int:
         import rpyc
@@ -140,7 +146,7 @@ class Rpyc:
 
 
 class PyZmq:
-    """ROUTER and DEALER sockets, msgpack, and a number by which an answer finds its call."""
+    """The adapter for PyZMQ: ROUTER and DEALER sockets, msgpack, and request ids that match replies to calls."""
 
     async def serve(self) -> int:
         import msgpack
@@ -181,7 +187,7 @@ class PyZmq:
 
 
 class Grpc:
-    """The asyncio interface, with bytes as messages."""
+    """The adapter for gRPC's asyncio interface, with raw bytes as messages."""
 
     async def serve(self) -> int:
         import grpc.aio
@@ -207,7 +213,10 @@ class Grpc:
 
 
 class Raw(asyncio.Protocol):
-    """No library: a TCP connection, lengths, msgpack and a number for each call. What asyncio itself costs."""
+    """The baseline without an RPC library: length-prefixed msgpack with request ids over one TCP connection.
+
+    It shows the cost of asyncio itself.
+    """
 
     _LENGTH: Final = struct.Struct(">I")
 
@@ -268,7 +277,7 @@ LIBRARIES: Final[dict[str, Callable[[], Library]]] = {
 
 
 async def serve(kind: str) -> None:
-    """Answer until the process is killed."""
+    """Run the echo server of the library ``kind``, print its port, and serve until the process is killed."""
     library = LIBRARIES[kind]()
     print(json.dumps({"port": await library.serve()}), flush=True)
     await asyncio.Event().wait()
@@ -282,8 +291,8 @@ async def load(kind: str, spec: Spec) -> None:
     for _ in range(WARM_UP_CALLS):
         assert await library.call(payload) == payload
     latencies: list[float] = []
-    begun, used_s = time.perf_counter(), time.process_time()
-    end = begun + spec["seconds"]
+    started_s, used_s = time.perf_counter(), time.process_time()
+    end = started_s + spec["seconds"]
 
     async def caller() -> None:
         while (before := time.perf_counter()) < end:
@@ -292,10 +301,10 @@ async def load(kind: str, spec: Spec) -> None:
             assert len(answer) == size
 
     await asyncio.gather(*(caller() for _ in range(spec["calls"])))
-    seconds, used_s = time.perf_counter() - begun, time.process_time() - used_s
+    seconds, used_s = time.perf_counter() - started_s, time.process_time() - used_s
     latencies.sort()
-    places = [latencies[int(part * (len(latencies) - 1))] * 1000 for part in (0.5, 0.99)]
-    result = {"operations": len(latencies), "seconds": seconds, "processor_s": used_s, "latency_ms": places}
+    percentiles_ms = [latencies[int(quantile * (len(latencies) - 1))] * 1000 for quantile in (0.5, 0.99)]
+    result = {"operations": len(latencies), "seconds": seconds, "processor_s": used_s, "latency_ms": percentiles_ms}
     print(json.dumps(result), flush=True)
     await asyncio.Event().wait()
 

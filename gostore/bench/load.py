@@ -1,15 +1,15 @@
-"""A closed loop of clients against one store: what ``gostore bench db`` runs in processes of its own.
+"""The closed-loop load generator that ``gostore bench db`` runs in separate processes.
 
     python -m gostore.bench.load '{"kind": "gostore", ...}'
 
-It prints ``{}`` when it is connected, waits for a line, runs, prints one line of JSON, and waits for another. So
-many *clients* each have one request on its way and send the next when the answer is there; all stores are asked in the
-same way, over the best client that Python has for them. The values are random, ``value_size`` bytes; the keys are
-``keys`` different ones.
+The process prints ``{}`` once it is connected and waits for a line of input. It then runs the load, prints one JSON
+line, and waits for another line before it exits. Each of the ``clients`` keeps one request in flight and sends the next
+when the reply arrives. All stores get the same load, through the best Python client available for them. Values are
+``value_size`` random bytes, and there are ``keys`` distinct keys.
 
-Specification: ``kind`` (one of :data:`~gostore.bench.stores.CLIENTS`), ``at`` (how to reach it, by kind), ``operation``
-(put, get, or fill: put every key once), ``clients``, ``seconds``, ``keys``, ``value_size``. Result: ``operations``,
-``seconds``, ``latency_ms`` (p50 and p99).
+The specification has ``kind`` (a key of :data:`~gostore.bench.stores.CLIENTS`), ``at`` (connection details, which
+depend on the kind), ``operation`` (put, get, or fill, which puts every key once), ``clients``, ``seconds``, ``keys``
+and ``value_size``. The result has ``operations``, ``seconds`` and ``latency_ms`` (p50 and p99).
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from gostore.bench.stores import CLIENTS, Spec
 
 
 async def closed_loop(spec: Spec, say: Callable[[Any], None], hear: Callable[[], Awaitable[None]]) -> None:
-    """Run one specification; ``say`` gets what is to be printed, ``hear`` returns when it is to begin."""
+    """Run the load that ``spec`` describes. ``say`` outputs a report, and ``hear`` waits for the signal to go on."""
     target = CLIENTS[spec["kind"]](spec)
     await target.open()
     say({})
     await hear()
     latencies: list[float] = []
     operation, keys, size = spec["operation"], spec["keys"], spec["value_size"]
-    begun = time.perf_counter()
-    end = begun + spec["seconds"]
+    started_s = time.perf_counter()
+    end = started_s + spec["seconds"]
 
     async def client(number: int) -> None:
         rng = random.Random(number)
@@ -52,11 +52,13 @@ async def closed_loop(spec: Spec, say: Callable[[Any], None], hear: Callable[[],
             await target.put(f"key{number}", os.urandom(size))
     elif getattr(target, "leads", True):
         await asyncio.gather(*map(client, range(spec["clients"])))
-    seconds = time.perf_counter() - begun
+    seconds = time.perf_counter() - started_s
     latencies.sort()
-    places = [latencies[int(part * (len(latencies) - 1))] * 1000 if latencies else 0.0 for part in (0.5, 0.99)]
-    say({"operations": len(latencies), "seconds": seconds, "latency_ms": places})
-    await hear()  # the others may not be ready yet, and some are members of the store
+    percentiles_ms = [
+        latencies[int(quantile * (len(latencies) - 1))] * 1000 if latencies else 0.0 for quantile in (0.5, 0.99)
+    ]
+    say({"operations": len(latencies), "seconds": seconds, "latency_ms": percentiles_ms})
+    await hear()  # other processes may still be running, and this one may be a member of the store
     await target.close()
 
 

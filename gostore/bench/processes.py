@@ -1,4 +1,4 @@
-"""What the benchmarks need of other programs: is it installed, a free port, a server that ends with the run."""
+"""Subprocess helpers for the benchmarks: installation checks, free ports, and servers that stop with the run."""
 
 from __future__ import annotations
 
@@ -20,22 +20,22 @@ from gostore.install import how_to_install
 START_TIMEOUT_S: Final = 60.0
 
 NO_PROXY: Final = (("grpc.enable_http_proxy", 0),)
-"""Options of a gRPC channel: all servers are on this machine, whatever ``http_proxy`` says."""
+"""Options that make a gRPC channel ignore ``http_proxy``, because all benchmark servers are local."""
 
 
 def read_line(process: subprocess.Popen[str]) -> dict[str, Any]:
-    """The next line of JSON that a process prints. Raises ``Unavailable`` when it has ended."""
+    """Read and parse the next JSON line from a process's output. Raises ``Unavailable`` if the process has exited."""
     assert process.stdout is not None
     line = process.stdout.readline()
     if not line.startswith("{"):
         raise Unavailable("a client process ended; see its output above")
-    answer: dict[str, Any] = json.loads(line)
-    return answer
+    report: dict[str, Any] = json.loads(line)
+    return report
 
 
 @contextmanager
 def run_module(module: str, *arguments: str) -> Iterator[subprocess.Popen[str]]:
-    """``python -m MODULE``, which speaks to us through its standard streams. It is killed at the end."""
+    """Run ``python -m module`` with piped standard input and output, and kill it when the context exits."""
     command = [sys.executable, "-P", "-m", module, *arguments]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     try:
@@ -51,22 +51,22 @@ def need_program(name: str, how: str) -> None:
 
 
 def need_module(name: str, package: str) -> None:
-    """Raises ``NotSupported`` that says what to install."""
+    """Raise ``NotSupported``, with installation instructions, if the module ``name`` is not installed."""
     if importlib.util.find_spec(name) is None:
         raise NotSupported(f"{package} is not installed; {how_to_install('peers')}")
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that were free a moment ago."""
+    """Return ``count`` local TCP ports that are free now. Another process may still take them."""
     with ExitStack() as stack:
         sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]
+        for sock in sockets:
+            sock.bind(("127.0.0.1", 0))
+        return [sock.getsockname()[1] for sock in sockets]
 
 
 def run_program(stack: ExitStack, directory: Path, command: Sequence[str]) -> None:
-    """A server that ends with the stack; what it says is in ``directory``."""
+    """Start a server that is killed when ``stack`` closes. Its output goes to the file ``log`` in ``directory``."""
     directory.mkdir()
     log = stack.enter_context((directory / "log").open("wb"))
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -80,8 +80,8 @@ def run_program(stack: ExitStack, directory: Path, command: Sequence[str]) -> No
 
 def wait_until(find: Callable[[], Any], otherwise: str) -> Any:
     deadline_s = time.monotonic() + START_TIMEOUT_S
-    while not (found := find()):
+    while not (result := find()):
         if time.monotonic() > deadline_s:
             raise Timeout(f"{otherwise} after {START_TIMEOUT_S:g} s")
         time.sleep(0.05)
-    return found
+    return result

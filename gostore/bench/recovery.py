@@ -1,4 +1,4 @@
-"""How long a replica with a long log and no snapshot takes from its start until it serves."""
+"""Measures how long a replica with a long log and no snapshot takes to restart and serve again."""
 
 from __future__ import annotations
 
@@ -33,14 +33,17 @@ VALUE_SIZE_BYTES: Final = 64
 
 
 def recovery_s(entries: int) -> float:
-    """Seconds for a log of so many transactions that each set one object of 64 bytes; its building is not counted."""
+    """Return the seconds needed to recover a log of ``entries`` transactions, each setting one 64-byte object.
+
+    The time to build the log is not counted.
+    """
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory:
         uvloop.run(_build_log(Path(directory), entries))
         return uvloop.run(_recover(Path(directory), entries))
 
 
 async def _build_log(directory: Path, entries: int) -> None:
-    """The log of the only voter of a group: so many transactions that each set one object."""
+    """Write the log of a single-voter Raft group, with ``entries`` transactions that each set one object."""
     env = real_env("n1", directory)
     wal = await Wal.open(env, StorageConfig())
     journal = ReplicaJournal(wal, GROUPS_FROM)
@@ -59,9 +62,9 @@ async def _build_log(directory: Path, entries: int) -> None:
 
 
 async def _recover(directory: Path, entries: int) -> float:
-    """Seconds from the opening of the log until everything is applied and the replica serves."""
+    """Open the log and return the seconds until all entries are applied and the replica serves."""
     env, machine = real_env("n1", directory), CountingMachine()
-    begun = time.perf_counter()
+    started_s = time.perf_counter()
     wal = await Wal.open(env, StorageConfig())
     endpoint = Endpoint(
         env, cluster="bench", secret=secrets.token_hex(16), host="127.0.0.1", incarnation=2, resolver=NoPeers(),
@@ -74,7 +77,7 @@ async def _recover(directory: Path, entries: int) -> float:
     group.on_change = lambda: serves.set() if group.serves else None
     group.campaign()
     await serves.wait()
-    seconds = time.perf_counter() - begun
+    seconds = time.perf_counter() - started_s
     assert machine.shard.applied == entries + 1, machine.shard.applied
     await groups.stop()
     await wal.close()
@@ -84,14 +87,14 @@ async def _recover(directory: Path, entries: int) -> float:
 
 
 class NoPeers:
-    """The address book of a node without peers."""
+    """An address resolver for a node that has no peers."""
 
     def address(self, name: str) -> Address | None:
         return None
 
 
 class CountingMachine:
-    """A shard's state machine without its service."""
+    """Adapts a shard's state machine to a Raft group, without the database service around it."""
 
     def __init__(self) -> None:
         self.shard = ShardMachine(0, KIB)

@@ -1,12 +1,13 @@
-"""``gostore bench rpc``: calls between two processes, beside other RPC libraries for Python.
+"""``gostore bench rpc``: the throughput of calls between two processes, compared with other Python RPC libraries.
 
-One process answers and another calls (:mod:`gostore.bench.libraries`); each library gets the same payloads, the
-same number of calls in flight and the same time. The rounds alternate between the libraries, so that all meet the same
-noise. Ours does for each call what it does in a cluster: the packets are encrypted, the call runs at most once, has a
-deadline and is sent again when it is lost.
+One process serves and another calls (:mod:`gostore.bench.libraries`). Each library gets the same payloads, the same
+number of calls in flight and the same time. Rounds alternate between the libraries, so that all see the same noise.
+GoStore does everything that it does in a cluster: packets are encrypted, and each call runs at most once, has a
+deadline and is retransmitted if lost.
 
-``raw`` is no library but asyncio with msgpack: how fast Python can be when a call needs nothing else. The others are
-compared with the best of them. One that is not installed is skipped with what to install.
+``raw`` is plain asyncio with msgpack, and shows how fast Python can be without any of these features. The target
+applies to the fastest of the other libraries. A library that is not installed is skipped, with installation
+instructions.
 """
 
 from __future__ import annotations
@@ -25,11 +26,14 @@ Result = dict[str, float]
 PROGRAM: Final = "gostore.bench.libraries"
 SECONDS: Final = 3.0
 PEERS: Final = {"aiorpcx": "aiorpcx", "rpyc": "rpyc", "pyzmq": "zmq", "grpc": "grpc", "raw": "msgpack"}
-"""Name on the command line -> module."""
+"""Maps each peer's name on the command line to the module that must be installed for it."""
 
 
 class Load(NamedTuple):
-    """``target``: the ratio to the best library that the project has set itself."""
+    """One RPC workload: the payload size and the number of calls in flight.
+
+    ``target`` is the project's target throughput, as a multiple of the fastest other library's.
+    """
 
     size_bytes: int
     calls: int
@@ -45,7 +49,10 @@ LOADS: Final = (Load(64, 64, 3.0), Load(64, 1, 1.3), Load(65_536, 64, 1.2))
 
 
 def bench_rpc(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """The cases of the benchmark: medians of ``rounds``. Raises ``BadRequest`` for an unknown peer."""
+    """Run the RPC benchmark and return its cases, as medians of ``rounds`` rounds.
+
+    Raises ``BadRequest`` for an unknown peer.
+    """
     need_module("psutil", "psutil")
     kinds = ["gostore"]
     check_peers(peers, PEERS)
@@ -64,7 +71,7 @@ def bench_rpc(peers: Sequence[str], *, rounds: int, progress: Callable[[str], No
                 progress(
                     f"round {number + 1} of {rounds}: {kind}, {load.name}: {result['rate']:,.0f}/s, "
                     f"p50 {result['p50_ms']:.2f} ms, p99 {result['p99_ms']:.2f} ms, "
-                    f"{result['processor_us']:.0f} us of processor time a call, {result['memory_mb']:.0f} MB"
+                    f"{result['processor_us']:.0f} us of CPU time per call, {result['memory_mb']:.0f} MB"
                 )
     return [case for load in LOADS for case in _cases(load, {kind: _median(results[kind, load]) for kind in kinds})]
 
@@ -73,16 +80,16 @@ def _median(results: Sequence[Result]) -> Result:
     return {name: statistics.median(result[name] for result in results) for name in results[0]}
 
 
-def _cases(load: Load, found: dict[str, Result]) -> Iterator[Case]:
-    """One for each peer; the target stands beside the best library."""
-    ours, detail = found["gostore"]["rate"], {"ours_detail": _rounded(found["gostore"])}
-    peers = [kind for kind in found if kind != "gostore"]
+def _cases(load: Load, results: dict[str, Result]) -> Iterator[Case]:
+    """Yield one case per peer for a load. Only the case of the fastest library has a target."""
+    ours, detail = results["gostore"]["rate"], {"ours_detail": _rounded(results["gostore"])}
+    peers = [kind for kind in results if kind != "gostore"]
     if not peers:
         yield case(load.name, "1/s", ours) | detail
-    best = max((kind for kind in peers if kind != "raw"), key=lambda kind: found[kind]["rate"], default=None)
+    best = max((kind for kind in peers if kind != "raw"), key=lambda kind: results[kind]["rate"], default=None)
     for peer in peers:
-        target = {"peer_detail": _rounded(found[peer]), "target": load.target if peer == best else None}
-        yield case(load.name, "1/s", ours, found[peer]["rate"], peer) | detail | target
+        target = {"peer_detail": _rounded(results[peer]), "target": load.target if peer == best else None}
+        yield case(load.name, "1/s", ours, results[peer]["rate"], peer) | detail | target
 
 
 def _rounded(result: Result) -> Result:
@@ -90,10 +97,10 @@ def _rounded(result: Result) -> Result:
 
 
 def measure(kind: str, load: Load) -> Result:
-    """One run: ``rate`` (1/s), ``p50_ms``, ``p99_ms``.
+    """Run one load with the library ``kind``, and return ``rate`` (calls per second), ``p50_ms`` and ``p99_ms``.
 
-    Of both processes together: ``processor_us`` a call, which depends less on what else the machine does, and
-    ``memory_mb``.
+    The result also has ``memory_mb`` and ``processor_us`` for both processes together. The latter is the CPU time per
+    call, which depends less on other load on the machine.
     """
     import psutil
 

@@ -1,23 +1,24 @@
-"""``gostore bench sim``: how fast the simulated world is, in processor seconds of one core.
+"""``gostore bench sim``: the speed of the simulator, per second of CPU time on one core.
 
-There is no peer that runs the same node, so what stands beside the figures are the targets that the project has set
-itself; a ratio above 1 means that the target is met.
+No other system runs the same node, so the results are compared with the project's own targets. A ratio above 1 means
+that the target is met.
 
-Within two minutes of one core:
+These cases take up to two minutes on one core:
 
-* *virtual seconds a core second*: one fixed workload, the seeds of :data:`SEEDS`, five nodes under mixed load, swarm
-  faults, all checks on, as ``gostore sim`` runs them; building and closing the worlds included.
-* *network events a core second*: a bare model of SWIM, forty members that probe each other: the engine without a node.
-* *protocol messages a core second*: twenty nodes of a user's class that ask each other, events included.
-* *fresh world*: a simulated cluster of five, made and closed, nothing started.
-* *graded protocol messages a core second*: the same twenty nodes as a lab runs them. Their trace is not hashed, and
-  nothing is noted for a recording or for pictures.
+* *virtual seconds*: a fixed workload as ``gostore sim`` runs it, with the seeds in :data:`SEEDS`, five nodes under
+  mixed load, swarm faults and all checks. Creating and closing the simulations is included.
+* *network events*: a minimal model of SWIM in which forty members probe each other. It measures the engine without a
+  GoStore node.
+* *protocol messages*: twenty nodes of a user-defined protocol exchange requests and replies, with events enabled.
+* *fresh world*: the time to create and close a simulated cluster of five nodes, without starting them.
+* *graded protocol messages*: the same twenty nodes as a lab runs them, without hashing the trace and without logging
+  inputs for recordings or diagrams.
 
-With ``--full``, within half an hour:
+``--full`` adds these, which take up to half an hour:
 
-* *members*: that many nodes of membership alone (comm, log, SWIM, gossip; views shared), which idle for a virtual
-  minute once all of them are online.
-* *memory*: what a process has grown by, after so many seeds, once the first few have filled its caches.
+* *members*: :data:`MEMBERS` nodes that run only the membership layer (RPC, log, SWIM and gossip, with shared views),
+  and idle for a virtual minute once all are online.
+* *memory*: how much the process grows over :data:`MEMORY_SEEDS` seeds, after the first few have filled its caches.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ START_S_MAX: Final = 120.0
 WARM_UP_SEEDS: Final = 20
 MEMORY_SEEDS: Final = 1_000
 MEMORY_SECONDS: Final = 1.0
-"""Length of one of the many runs whose memory is watched."""
+"""Virtual seconds of each short run in the memory growth benchmark."""
 
 PROBERS: Final = 40
 PROBE_PERIOD_S: Final = 0.1
@@ -73,13 +74,16 @@ PROTOCOL_MESSAGES_A_CORE_S_MIN: Final = 37_800.0
 MEMBERS_S_MAX: Final = 180.0
 WORLD_MS_MAX: Final = 20.0
 GROWTH_MB_MAX: Final = 16.0
-"""A megabyte for every sixty seeds would be no growth that anybody meets; a leak of one world is five megabytes."""
+"""Allowed memory growth over all seeds: a negligible 1 MB per sixty seeds. One leaked simulation takes 5 MB."""
 
 PORT: Final = 7_000
 
 
 def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]) -> list[Case]:
-    """The cases of the benchmark; the first ones are medians of ``rounds``. ``full``: those that take long, too."""
+    """Run the simulator benchmark and return its cases. The quick ones are medians of ``rounds`` rounds.
+
+    ``full`` adds the slow cases of :func:`full_cases`.
+    """
     rates, events, messages, worlds, graded = [], [], [], [], []
     for number in range(rounds):
         rate, rate_events = run_rate()
@@ -89,9 +93,9 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
         worlds.append(world_ms())
         graded.append(protocol_rate(graded=True))
         progress(
-            f"round {number + 1} of {rounds}: {rate:.1f} virtual s and {rate_events:,.0f} callbacks a core second; "
-            f"bare SWIM {events[-1]:,.0f} network events, a protocol {messages[-1]:,.0f} messages a core second; "
-            f"a world {worlds[-1]:.1f} ms"
+            f"round {number + 1} of {rounds}: per CPU second, {rate:.1f} virtual s and {rate_events:,.0f} callbacks, "
+            f"{events[-1]:,.0f} network events of bare SWIM, {messages[-1]:,.0f} protocol messages; "
+            f"a fresh simulation takes {worlds[-1]:.1f} ms"
         )
     quick = [
         _case("virtual seconds, 5 nodes, swarm faults, all checks", "s/core s", statistics.median(rates),
@@ -105,8 +109,8 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
 
 
 def full_cases(progress: Callable[[str], None]) -> list[Case]:
-    """What a process grows by, and the cost of many members."""
-    # Before the members: what a thousand of them leave to the allocator would hide a growth.
+    """Run the slow cases: memory growth over many seeds, and the CPU cost of a cluster with many members."""
+    # Measure this first: memory freed by a thousand members would stay in the allocator and hide any growth.
     growth_mb = memory_growth_mb(MEMORY_SEEDS, progress)
     ready_s, idle_s = members_idle(MEMBERS, "lan")
     progress(f"{MEMBERS:,} members: ready after {ready_s:.1f} core s, {IDLE_S:g} virtual s in {idle_s:.1f} core s")
@@ -125,14 +129,17 @@ def _case(name: str, unit: str, ours: float, target: float | None = None, *, les
 
 @contextmanager
 def _core_seconds() -> Iterator[Callable[[], float]]:
-    """Processor time of this process: what else the machine does is no part of it."""
+    """Yield a function that returns this process's CPU time since entry, which excludes other load on the machine."""
     gc.collect()
-    begun = time.process_time()
-    yield lambda: time.process_time() - begun
+    started_s = time.process_time()
+    yield lambda: time.process_time() - started_s
 
 
 def run_rate() -> tuple[float, float]:
-    """(virtual seconds, callbacks) a core second of the fixed workload. A run that stopped early would look fast."""
+    """Run the fixed workload and return (virtual seconds, callbacks) per CPU second.
+
+    Raises ``Timeout`` if a run stops early, because that would distort the result.
+    """
     virtual_s, events = 0.0, 0
     with _core_seconds() as spent:
         for seed in SEEDS:
@@ -145,7 +152,7 @@ def run_rate() -> tuple[float, float]:
 
 
 def world_ms() -> float:
-    """Milliseconds to make a cluster of five and to close it again; the median of many."""
+    """Return the median CPU time, in milliseconds, to create and close a simulated cluster of five nodes."""
     times = []
     for seed in range(50):
         with _core_seconds() as spent:
@@ -155,7 +162,7 @@ def world_ms() -> float:
 
 
 class _Prober(asyncio.DatagramProtocol):
-    """Probes a random member every period, and answers probes."""
+    """A minimal SWIM member that probes a random member every period and acknowledges probes."""
 
     def __init__(self, node: SimNode, members: list[tuple[str, int]]) -> None:
         self._node = node
@@ -188,7 +195,7 @@ class _Prober(asyncio.DatagramProtocol):
 
 
 def swim_rate() -> float:
-    """Datagrams delivered a core second in a world without any of our node."""
+    """Return the datagrams delivered per CPU second in a simulation of minimal SWIM members, without GoStore nodes."""
     members: list[tuple[str, int]] = []
 
     async def main(node: SimNode) -> None:
@@ -204,7 +211,7 @@ def swim_rate() -> float:
 
 
 class Asker:
-    """The protocol of the case "protocol messages": asks another node every period, and answers."""
+    """The benchmark's user protocol: each node periodically sends a request to a random peer, which replies."""
 
     me: Any
     answers = 0
@@ -224,7 +231,10 @@ class Asker:
 
 
 def protocol_rate(*, graded: bool = False) -> float:
-    """Messages of a user's protocol a core second. ``graded``: without a hash and notes, as in a lab."""
+    """Return the messages of a user protocol simulated per CPU second.
+
+    With ``graded``, the trace hash and the input log are disabled, as in a lab.
+    """
     with simulate(ASKERS, protocol=Asker, seed=1, hashed=not graded) as cluster:
         if graded:
             cluster.forgo_notes()
@@ -235,7 +245,7 @@ def protocol_rate(*, graded: bool = False) -> float:
 
 
 class _Membership:
-    """A node of comm, log and cls, and of nothing else; comm's resolver, too."""
+    """A reduced node with only RPC, the log and the membership service. It is also its endpoint's address resolver."""
 
     def __init__(self, count: int, profile: str, cache: RingCache) -> None:
         self._count = count
@@ -273,12 +283,12 @@ class _Membership:
 
 
 def members_idle(count: int, profile: str) -> tuple[float, float]:
-    """(core seconds until ``count`` members are online everywhere, core seconds of a virtual minute after that).
+    """Return the CPU seconds until ``count`` members all see each other online, and for one idle virtual minute.
 
-    ``profile``: of failure detection; ``lan`` probes once a second. Raises :class:`Timeout` when they do not get
-    online, or one of them does not stay so.
+    ``profile`` selects the failure detector's timing; ``lan`` probes once per second. Raises :class:`Timeout` if the
+    members do not all come online, or do not stay online.
     """
-    cache = RingCache()  # views and rings are values, and shared by all nodes of a process
+    cache = RingCache()  # views and rings are immutable, so all nodes of a process share them
     members: dict[str, _Membership] = {}
     with World(1) as world:
 
@@ -305,7 +315,7 @@ def members_idle(count: int, profile: str) -> tuple[float, float]:
 
 
 def memory_growth_mb(seeds: int, progress: Callable[[str], None]) -> float:
-    """How much more memory this process has after ``seeds`` short runs than after the first few."""
+    """Return how much the process's memory grows, in MB, over ``seeds`` short runs after a warm-up."""
     before = 0.0
     for seed in range(WARM_UP_SEEDS + seeds):
         if seed == WARM_UP_SEEDS:
@@ -317,7 +327,7 @@ def memory_growth_mb(seeds: int, progress: Callable[[str], None]) -> float:
 
 
 def _rss_mb() -> float:
-    """Resident memory now; where the system does not tell, the most there ever was."""
+    """Return the current resident memory in MB, or the peak if the system does not report the current value."""
     gc.collect()
     if (resident := memory_bytes()) is not None:
         return resident / 2**20

@@ -1,6 +1,6 @@
-"""The stores that ``gostore bench db`` compares: how each is started, and its best client for Python.
+"""Adapters for the stores that ``gostore bench db`` compares: one class starts each store, and one is its client.
 
-To add one, write both classes, and list them in :data:`PEERS` and :data:`CLIENTS` under one name.
+To add a store, write both classes and list them in :data:`PEERS` and :data:`CLIENTS` under the same name.
 """
 
 from __future__ import annotations
@@ -20,14 +20,17 @@ Spec = dict[str, Any]
 
 MEMBERS: Final = 3
 PROCESSES: Final = 2
-"""Of clients, when there are many; but see ``PySyncObj``."""
+"""Default number of processes among which many clients are divided. :class:`PySyncObj` overrides it."""
 OPERATIONS: Final = ("put", "get")
 CONTAINER: Final = "bench"
 
 
 class Contender(Protocol):
-    """A store that runs. ``processes``: that share the clients, when there are many. ``specs(processes)``: how each of
-    the client processes reaches it."""
+    """A running store under test.
+
+    ``processes`` is the number of processes among which many clients are divided. ``specs(processes)`` returns the
+    connection details for each client process.
+    """
 
     name: str
     processes: int = PROCESSES
@@ -35,12 +38,15 @@ class Contender(Protocol):
 
     def specs(self, processes: int) -> list[Any]: ...
     def syncs(self) -> int | None:
-        """Of all members since their start; None: it does not say."""
+        """Return the number of disk syncs of all members since startup, or None if the store does not report it."""
         return None
 
 
 class Client(Protocol):
-    """``get`` is linearizable where the store has such a read; both raise what its library raises."""
+    """The client interface for a store under test.
+
+    ``get`` is linearizable if the store supports that. ``get`` and ``put`` raise the errors of the store's library.
+    """
 
     def __init__(self, spec: Spec) -> None: ...
     async def open(self) -> None: ...
@@ -50,7 +56,7 @@ class Client(Protocol):
 
 
 class GoStore(Contender):
-    """One shard, so that there is one group, as in etcd."""
+    """A three-node GoStore cluster under test. It has one shard, so that there is one Raft group, as in etcd."""
 
     name = "gostore"
 
@@ -72,14 +78,15 @@ class GoStore(Contender):
         return [at] * processes
 
     def syncs(self) -> int | None:
-        return sum(int(of["wal"]["syncs"]) for of in self._cluster.statistics_sync().values())
+        return sum(int(node_statistics["wal"]["syncs"]) for node_statistics in self._cluster.statistics_sync().values())
 
 
 class GoStoreClient:
-    """``at``: cluster, secret, members (name -> address as it travels), via (the node that leads the shard).
+    """The benchmark client for GoStore.
 
-    The client's connection on this very loop, as a service in Python would have it; ``cluster.db`` adds the hop to the
-    thread that it shares with notebooks. What its clients commit in one turn of the loop shares a request
+    ``spec["at"]`` has ``cluster``, ``secret``, ``members`` (name -> serialized address) and ``via`` (the shard's
+    leader). The connection runs directly on this event loop, as in a Python service; ``cluster.db`` would add a hop to
+    its background thread. Commits made in the same event loop iteration are batched into one request
     (:mod:`gostore.client.commits`).
     """
 
@@ -110,6 +117,8 @@ class GoStoreClient:
 
 
 class Etcd(Contender):
+    """A local three-member etcd cluster under test."""
+
     name = "etcd"
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
@@ -117,14 +126,14 @@ class Etcd(Contender):
         need_module("grpc", "grpcio")
         ports = free_ports(2 * MEMBERS)
         self._clients, peers = ports[:MEMBERS], ports[MEMBERS:]
-        everybody = ",".join(f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(peers))
+        initial_cluster = ",".join(f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(peers))
         for number, (client, peer) in enumerate(zip(self._clients, peers, strict=True)):
             urls = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
             run_program(
                 stack, directory / f"etcd{number}",
                 ["etcd", "--name", f"m{number}", "--data-dir", str(directory / f"etcd{number}" / "data"),
                  "--listen-client-urls", urls[0], "--advertise-client-urls", urls[0], "--listen-peer-urls", urls[1],
-                 "--initial-advertise-peer-urls", urls[1], "--initial-cluster", everybody,
+                 "--initial-advertise-peer-urls", urls[1], "--initial-cluster", initial_cluster,
                  "--initial-cluster-state", "new", "--logger", "zap", "--log-level", "error"],
             )  # fmt: skip
         self._leader = wait_until(self._find_leader, "etcd has no leader")
@@ -147,18 +156,21 @@ class Etcd(Contender):
         return [f"127.0.0.1:{self._leader}"] * processes
 
     def syncs(self) -> int | None:
-        counted = 0
+        total = 0
         for port in self._clients:
-            direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # whatever http_proxy says
-            with direct.open(f"http://127.0.0.1:{port}/metrics", timeout=5.0) as answer:
-                lines = answer.read().decode().splitlines()
-            (found,) = (line for line in lines if line.startswith("etcd_disk_wal_fsync_duration_seconds_count "))
-            counted += int(float(found.split()[1]))
-        return counted
+            direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # ignore http_proxy
+            with direct.open(f"http://127.0.0.1:{port}/metrics", timeout=5.0) as response:
+                lines = response.read().decode().splitlines()
+            (metric,) = (line for line in lines if line.startswith("etcd_disk_wal_fsync_duration_seconds_count "))
+            total += int(float(metric.split()[1]))
+        return total
 
 
 class EtcdClient:
-    """``at``: HOST:PORT of the leader. gRPC (etcd's api/etcdserverpb/rpc.proto) with the few fields packed by hand."""
+    """The benchmark client for etcd. ``spec["at"]`` is the leader's HOST:PORT.
+
+    It uses gRPC (etcd's api/etcdserverpb/rpc.proto) and encodes the few protobuf fields directly.
+    """
 
     def __init__(self, spec: Spec) -> None:
         import grpc.aio
@@ -182,16 +194,18 @@ class EtcdClient:
 
 
 class Redis(Contender):
+    """A single local Redis server under test, which syncs every write (``appendfsync always``)."""
+
     name = "redis"
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         need_program("redis-server", "apt-get install redis-server")
         need_module("redis", "redis")
         (self._port,) = free_ports(1)
-        place = directory / "redis"
+        data_dir = directory / "redis"
         run_program(
-            stack, place,
-            ["redis-server", "--port", str(self._port), "--bind", "127.0.0.1", "--dir", str(place), "--save", "",
+            stack, data_dir,
+            ["redis-server", "--port", str(self._port), "--bind", "127.0.0.1", "--dir", str(data_dir), "--save", "",
              "--appendonly", "yes", "--appendfsync", "always"],
         )  # fmt: skip
         wait_until(self._answers, "redis-server does not answer")
@@ -208,7 +222,7 @@ class Redis(Contender):
 
 
 class RedisClient:
-    """``at``: the port on this machine. One connection for each client."""
+    """The benchmark client for Redis, with one connection per client. ``spec["at"]`` is the local port."""
 
     def __init__(self, spec: Spec) -> None:
         from redis.asyncio import BlockingConnectionPool, Redis
@@ -223,18 +237,18 @@ class RedisClient:
         await self._client.set(key, value)
 
     async def get(self, key: str) -> bytes:
-        found = await self._client.get(key)
-        assert isinstance(found, bytes)
-        return found
+        value = await self._client.get(key)
+        assert isinstance(value, bytes)
+        return value
 
     async def close(self) -> None:
         await self._client.aclose()
 
 
 class PySyncObj(Contender):
-    """Its members are the client processes themselves, and begin anew with every run; its reads are no messages.
+    """A PySyncObj cluster under test. The client processes are its members, so it is recreated for every run.
 
-    Only the one that leads puts anything, so it runs all clients.
+    Only the leader writes, so it runs all clients. Reads are not measured, because they send no messages.
     """
 
     name = "pysyncobj"
@@ -246,17 +260,17 @@ class PySyncObj(Contender):
 
     def specs(self, processes: int) -> list[Any]:
         members = [f"127.0.0.1:{port}" for port in free_ports(MEMBERS)]
-        return [[one, [other for other in members if other != one]] for one in members]
+        return [[member, [other for other in members if other != member]] for member in members]
 
     def syncs(self) -> int | None:
         return 0
 
 
 class PySyncObjClient:
-    """``at``: own address, and those of the others: each process of this kind is one of the members.
+    """The benchmark client for PySyncObj, which is itself a member of the cluster.
 
-    Only the one that leads puts anything; it is asked in its own process, so that there is no client between. Reads
-    are of its own memory: there are no others.
+    ``spec["at"]`` holds its own address and those of the other members. Only the leader writes, in its own process and
+    without a network hop from a client. Reads come from local memory, the only kind of read that PySyncObj has.
     """
 
     def __init__(self, spec: Spec) -> None:
@@ -285,7 +299,7 @@ class PySyncObjClient:
         future = asyncio.get_running_loop().create_future()
         self._values.set(key, value, callback=lambda result, error: future.set_result(error))
         if error := await future:
-            raise OSError(f"it was not committed: {error}")
+            raise OSError(f"the write was not committed: {error}")
 
     async def get(self, key: str) -> bytes:
         return bytes(self._values[key])
@@ -295,34 +309,34 @@ class PySyncObjClient:
 
 
 def packed(number: int, content: bytes) -> bytes:
-    """A field of bytes as protobuf has it."""
+    """Encode ``content``, which must be under 128 bytes, as the length-delimited protobuf field ``number``."""
     assert len(content) < 128
     return bytes((number << 3 | 2, len(content))) + content
 
 
 def fields(message: bytes) -> Iterator[tuple[int, Any]]:
-    """(Number, value) of the fields of a protobuf message: an integer, or bytes."""
-    place = 0
+    """Yield (field number, value) for each field of a protobuf message. A value is an integer or bytes."""
+    offset = 0
 
     def varint() -> int:
-        nonlocal place
+        nonlocal offset
         value = shift = 0
         while True:
-            byte = message[place]
-            place += 1
+            byte = message[offset]
+            offset += 1
             value |= (byte & 127) << shift
             shift += 7
             if byte < 128:
                 return value
 
-    while place < len(message):
+    while offset < len(message):
         tag = varint()
         if tag & 7 == 0:
             yield tag >> 3, varint()
         else:
             size = varint()
-            yield tag >> 3, message[place : place + size]
-            place += size
+            yield tag >> 3, message[offset : offset + size]
+            offset += size
 
 
 PEERS: Final[dict[str, Callable[[Path, ExitStack], Contender]]] = {"etcd": Etcd, "redis": Redis, "pysyncobj": PySyncObj}
