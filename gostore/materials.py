@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest, NotFound
+from gostore.system.package_root import PACKAGE_ROOT
 
 KINDS: Final = ("notebooks", "labs", "docs")
 
@@ -28,8 +29,7 @@ def folder(kind: str) -> Path:
     """Where ``notebooks``, ``labs`` or ``docs`` are installed. Raises ``NotFound``."""
     if kind not in KINDS:
         raise BadRequest(f"kind = {kind!r}: allowed are {', '.join(KINDS)}")
-    package = Path(__file__).parent
-    places = (package / "_materials" / kind, package.parent / kind)
+    places = (PACKAGE_ROOT / "_materials" / kind, PACKAGE_ROOT.parent / kind)
     for place in places:
         if place.is_dir():
             return place

@@ -346,5 +346,5 @@ def scan(root: Local, skipped: Skipped) -> Iterator[Entry]:
         stack += reversed(below)
 
 
-_KIND: Final = stat.S_IFMT(0o777_777)
+_KIND: Final = stat.S_IFMT(0o177_777)
 _KINDS: Final = {stat.S_IFDIR: "dir", stat.S_IFREG: "file", stat.S_IFLNK: "link"}

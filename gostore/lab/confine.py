@@ -21,6 +21,8 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
+from gostore.system.package_root import PACKAGE_ROOT
+
 MEMORY_BYTES_MAX: Final = 1 << 30
 """Of a student's process, all that it maps."""
 
@@ -151,7 +153,7 @@ def _limits() -> list[str]:
     return missing
 
 
-HIDDEN: Final = str(Path(__file__).parents[1] / "_materials")
+HIDDEN: Final = str(PACKAGE_ROOT / "_materials")
 """The solutions of an installed GoStore lie among the packages."""
 
 
@@ -159,7 +161,7 @@ def readable() -> list[str]:
     """What the interpreter itself needs: the standard library, installed packages and shared libraries."""
     paths = [sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")]
     paths += [entry for entry in sys.path if entry.endswith(("site-packages", "dist-packages", "lib-dynload"))]
-    paths += [str(Path(sys.base_prefix) / "lib"), str(Path(__file__).parents[1])]
+    paths += [str(Path(sys.base_prefix) / "lib"), str(PACKAGE_ROOT)]
     paths += ["/usr/lib", "/lib", "/lib64", "/usr/lib64", "/usr/local/lib", "/usr/share/zoneinfo", "/etc/ld.so.cache"]
     return [path for path in dict.fromkeys(paths) if os.path.exists(path)]
 

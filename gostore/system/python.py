@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import sys
-from pathlib import Path
+
+from gostore.system.package_root import PACKAGE_ROOT
 
 # The root of this very package comes first if it is not found anyway: a notebook may have it from a path of its own.
 _BOOT = "import sys; root = sys.argv.pop(1); root in sys.path or sys.path.insert(0, root); "
@@ -13,7 +14,7 @@ _BOOT = "import sys; root = sys.argv.pop(1); root in sys.path or sys.path.insert
 def command(code: str, *arguments: str) -> list[str]:
     """The command line that runs ``code`` with these arguments in ``sys.argv``."""
     # -P: a `random.py` in the working directory is the user's, not ours.
-    return [sys.executable, "-P", "-c", _BOOT + code, str(Path(__file__).resolve().parents[2]), *arguments]
+    return [sys.executable, "-P", "-c", _BOOT + code, str(PACKAGE_ROOT.resolve().parent), *arguments]
 
 
 def places() -> list[str]:

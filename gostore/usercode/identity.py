@@ -22,13 +22,14 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
 
+from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.names import names_in
 
 INSTALLED: Final = tuple(
     str(Path(str(folder)).resolve())
     for folder in (
         *{sysconfig.get_paths()[name] for name in ("stdlib", "platstdlib", "purelib", "platlib")},
-        Path(__file__).parents[1],
+        PACKAGE_ROOT,
         Path(functools.__file__).parent,  # in a browser tab, Python's modules are in an archive
     )
 )

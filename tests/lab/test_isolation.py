@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from contextlib import closing
@@ -16,6 +17,7 @@ from gostore.lab import Lab, confine, grade, load_lab, remote
 from gostore.lab.proof import mistakes_of
 from gostore.lab.subject import ProtocolSubject
 from gostore.lab.submissions import needed
+from gostore.system.package_root import PACKAGE_ROOT
 
 LABS = Path(__file__).parents[2] / "labs"
 
@@ -67,8 +69,37 @@ def test_the_solutions_of_an_installed_package_stay_closed(tmp_path: Path, monke
     assert read == {str(package / "core.py")}
 
 
+INSTALLED = """
+import sys
+sys.path.insert(0, sys.argv[1])
+from gostore import materials
+from gostore.system.package_root import PACKAGE_ROOT
+from gostore.lab import confine
+
+solution = materials.folder("labs") / "reference.py"
+assert solution.is_relative_to(sys.argv[1]) and solution.read_text() == "the solution"
+assert confine.confine() == []
+assert open(materials.__file__).read(), "the package itself stays readable"
+try:
+    solution.read_text()
+except PermissionError:
+    print("hidden")
+"""
+
+
+def test_a_confined_process_cannot_read_the_solutions_in_a_real_installation(tmp_path: Path) -> None:
+    package = tmp_path / "site-packages" / "gostore"
+    shutil.copytree(PACKAGE_ROOT, package, ignore=shutil.ignore_patterns("__pycache__"))
+    (package / "_materials" / "labs").mkdir(parents=True)
+    (package / "_materials" / "labs" / "reference.py").write_text("the solution")
+    command = [sys.executable, "-B", "-c", INSTALLED, str(package.parent)]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (result.stdout, result.stderr) == ("hidden\n", "")
+
+
 OLD_KERNEL = """
 import ctypes, os, signal, struct, sys
+from gostore.system.package_root import PACKAGE_ROOT
 from gostore.lab import confine
 
 confine.LANDLOCK_VERSION_MAX = 1
@@ -98,6 +129,7 @@ print([name for name, call in calls.items() if not refused(call)], open(sys.argv
 
 OF_OTHERS = """
 import ctypes, errno, os, struct, sys
+from gostore.system.package_root import PACKAGE_ROOT
 from gostore.lab import confine
 
 other, file = int(sys.argv[1]), sys.argv[2].encode()
