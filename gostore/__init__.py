@@ -1,7 +1,7 @@
 """GoStore: learn, teach and research distributed systems from a notebook.
 
-``import gostore as gs``, then ``gs.launch(5)`` for a cluster of real processes. Nothing else is imported before it is
-used.
+``import gostore as gs``, then ``gs.launch(5)`` for a cluster of real processes. Every other module is imported on
+first use.
 """
 
 from gostore.system import own_names
@@ -9,6 +9,10 @@ from gostore.system import own_names
 own_names.install()
 
 from typing import TYPE_CHECKING  # noqa: E402
+
+from gostore import compat  # noqa: E402
+
+compat.install()
 
 from gostore.lazy import lazy  # noqa: E402
 from gostore.system.tab import IN_TAB  # noqa: E402
@@ -60,7 +64,7 @@ __all__ = [
     "workload",
 ]
 
-# name -> the module that defines it
+# The module that defines each name.
 _HOMES = {
     "launch": "gostore.launch",
     "classroom": "gostore.launch.classroom",

@@ -1,9 +1,9 @@
-"""Packages whose names are loaded when they are first used, so that ``import gostore`` costs nothing.
+"""Lazy imports: a package loads the module behind a name on first use, so that ``import gostore`` is fast.
 
     __all__ = ["Client", "connect"]
     __getattr__, __dir__ = lazy(__name__, {"Client": "gostore.client.remote", "connect": "gostore.client.remote"})
 
-Completion offers exactly the public names, and an unknown one is an error that lists them.
+Tab completion offers exactly the public names, and the error for an unknown name lists them.
 """
 
 from __future__ import annotations
@@ -14,29 +14,34 @@ import types
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from gostore.compat import old_attribute
 from gostore.install import how_to_install
 
 
 def lazy(
     package: str, homes: Mapping[str, str], *, extra: str = ""
 ) -> tuple[Callable[[str], Any], Callable[[], list[str]]]:
-    """``__getattr__`` and ``__dir__`` for a package. ``homes``: name -> the module that defines it.
+    """Return ``__getattr__`` and ``__dir__`` for a package. ``homes`` maps each name to the module that defines it.
 
-    ``extra``: the optional dependencies that its modules need; who lacks one is told how to install them. A name that
-    is also a package of ours (``gostore.launch``) is that package, made callable by :func:`callable_package`.
+    ``extra`` names the group of optional dependencies that these modules need; if one is missing, the error says how to
+    install the group. A name that is also a subpackage (``gostore.launch``) yields that package, which
+    :func:`callable_package` makes callable.
     """
 
     def load(name: str) -> Any:
         if name not in homes:
-            raise AttributeError(f"module {package!r} has no attribute {name!r}; it has {', '.join(sorted(homes))}")
+            try:
+                return old_attribute(package, name)
+            except AttributeError as error:
+                raise AttributeError(f"{error}; it has {', '.join(sorted(homes))}") from None
         home = homes[name]
         try:
             module = importlib.import_module(home)
         except ModuleNotFoundError as error:
             if not extra or not error.name or error.name.startswith("gostore"):
                 raise
-            told = f"{name} needs {error.name}; {how_to_install(extra)}"
-            raise ModuleNotFoundError(told, name=error.name) from None
+            message = f"{name} needs {error.name}; {how_to_install(extra)}"
+            raise ModuleNotFoundError(message, name=error.name) from None
         value = module if home == f"{package}.{name}" else getattr(module, name)
         vars(sys.modules[package])[name] = value
         return value
@@ -49,13 +54,14 @@ def lazy(
 
 
 def callable_package(package: str, function: Callable[..., Any]) -> None:
-    """Let a package be called as its function of the same name, with its signature and help.
+    """Make a package callable as ``function``, with that function's signature and help.
 
-    Python puts a package into its parent as soon as anything in it is imported, in the place of the function.
+    This is needed because importing anything from ``gostore.launch`` sets ``gostore.launch`` to the package, which
+    would hide a function of the same name.
     """
 
     class CallablePackage(types.ModuleType):
-        # Not a method of its own: help would show the signature of that.
+        # A property, because help would show the signature of a wrapper method instead of the function's.
         __call__: Any = property(lambda self: function)
 
         @property
@@ -65,7 +71,7 @@ def callable_package(package: str, function: Callable[..., Any]) -> None:
             return inspect.signature(function)
 
         def getdoc(self) -> str | None:
-            """What IPython shows for ``gs.launch?``."""
+            """Return the help that IPython shows for ``gs.launch?``."""
             import inspect
 
             return inspect.getdoc(function)

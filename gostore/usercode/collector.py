@@ -24,6 +24,7 @@ import typing
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NewType, TypeVar
 
+from gostore.compat.aliases import released_name
 from gostore.core.errors import PolicyError
 from gostore.usercode.chance import exported, is_generator
 from gostore.usercode.clocks import VIRTUAL
@@ -90,8 +91,13 @@ def source_of_value(value: Any, name: str) -> tuple[str, Iterable[str]]:
         made = collector.expression(value, user, name)
     except Stays:
         raise PolicyError(_stays(name, value)) from None
-    maker = f"__import__({made_again.__module__!r}, fromlist=['']).{made_again.__name__}"
-    return f"{maker}({collector.text()!r}, {made!r}, __builtins__)", collector.modules
+    return f"{reference_to(made_again)}({collector.text()!r}, {made!r}, __builtins__)", collector.modules
+
+
+def reference_to(function: Callable[..., Any]) -> str:
+    """Return an expression that imports a function of GoStore, and that also works on nodes of the last release."""
+    module, name = released_name(function.__module__, function.__name__)
+    return f"__import__({module!r}, fromlist=['']).{name}"
 
 
 class Collector:
@@ -311,7 +317,7 @@ class Collector:
         self._seen[name] = value
         defined = value if isinstance(value, type) else _undecorated(value, name) if callable(value) else None
         if isinstance(value, types.ModuleType):
-            self._import(f"import {value.__name__} as {name}", value.__name__, user, name)
+            self._import(f"import {released_name(value.__name__)[0]} as {name}", value.__name__, user, name)
         elif isinstance(defined, type | types.FunctionType) and not exported(value) and is_local(value):
             original = defined.__name__
             is_free = self._seen.get(original, scope_of(user).get(original, value)) is value
@@ -327,7 +333,8 @@ class Collector:
                     types_and_function = (self.expression(part, user, name) for part in (kind, each))
                     self.definitions.append(f"{name}.register({', '.join(types_and_function)})")
         elif (home := _home_of(value)) is not None:
-            self._import(f"from {home[0]} import {home[1]} as {name}", home[0], user, name)
+            module, exported_name = released_name(*home)
+            self._import(f"from {module} import {exported_name} as {name}", home[0], user, name)
         else:
             self._add_value(name, value, user)
 
@@ -454,6 +461,8 @@ class Collector:
 
         class Opened(pickle.Unpickler):
             def find_class(self, module: str, name: str) -> Any:
+                if released_name(module, name) != (module, name):
+                    raise Stays  # Nodes of the last release could not unpickle it.
                 homes[module] = None
                 return super().find_class(module, name)
 

@@ -22,6 +22,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
 
+from gostore.compat.aliases import released_name
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.names import names_in
 
@@ -105,8 +106,9 @@ class _Reader:
             text = part if isinstance(part, bytes) else repr(part).encode()
             self._hash.update(len(text).to_bytes(8, "big") + text)
 
-    def _name_of(self, module: str) -> str:
-        return self._called.get(module, module)
+    def _name_of(self, definition: type | types.FunctionType) -> tuple[str, str]:
+        """Return the module and name under which a definition is hashed. A move inside GoStore changes neither."""
+        return released_name(self._called.get(definition.__module__, definition.__module__), definition.__qualname__)
 
     def add(self, value: object, depth: int) -> None:
         if isinstance(value, type | types.FunctionType | types.ModuleType | types.MethodType):
@@ -127,7 +129,7 @@ class _Reader:
             self._constant(value, depth)
 
     def _function(self, function: types.FunctionType, depth: int) -> None:
-        self._say("function", self._name_of(function.__module__), function.__qualname__)
+        self._say("function", *self._name_of(function))
         if _is_installed(function.__module__):
             return
         self._code(function.__code__)
@@ -145,7 +147,7 @@ class _Reader:
             self.add(dict(function.registry), depth + 1)
 
     def _class(self, cls: type, depth: int) -> None:
-        self._say("class", self._name_of(cls.__module__), cls.__qualname__)
+        self._say("class", *self._name_of(cls))
         if _is_installed(cls.__module__):
             return
         for base in cls.__bases__:
@@ -161,7 +163,7 @@ class _Reader:
         return name not in ("__dict__", "__weakref__", "__module__", "__firstlineno__", "__static_attributes__")
 
     def _module(self, module: types.ModuleType, depth: int) -> None:
-        self._say("module", module.__name__)
+        self._say("module", released_name(module.__name__)[0])
         file = getattr(module, "__file__", None)
         if file and not _is_installed(module.__name__):
             try:
@@ -180,7 +182,7 @@ class _Reader:
 
     def _constant(self, value: object, depth: int) -> None:
         kind = type(value)
-        self._say(kind.__name__)
+        self._say(released_name(kind.__module__, kind.__name__)[1])
         if self._whole and isinstance(value, list | tuple | dict | set | frozenset) and _is_own(kind):
             self.add(kind, depth + 1)
         if kind in (bool, int, float, complex, str, bytes, type(None), type(Ellipsis)):

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from gostore.core.errors import PolicyError
 from gostore.usercode.assigned import assigned_by_program, assigned_in_module
-from gostore.usercode.collector import FILLED, source_of_value
+from gostore.usercode.collector import FILLED, reference_to, source_of_value
 from gostore.usercode.modules import is_own
 from gostore.usercode.names import mangled, statements
 from gostore.usercode.plain import NOTHING, RECURSION, RECURSION_LIMIT, is_plain, refilled, written
@@ -71,7 +71,6 @@ def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str,
 
     ``named``: what an assignment names. The others were changed where they are, and other names may mean them, too.
     """
-    loader = f"__import__({refilled.__module__!r}, fromlist=[''])"
     lines, modules = [""], list[str]()
     for path, value in {**values, **named}.items():
         place = mangled(path)
@@ -80,7 +79,7 @@ def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str,
         elif is_plain(value):
             made = written(value)
             changed = type(value) in (list, dict, set) and path not in named
-            lines.append(f"{place} = {loader}.{refilled.__name__}({place}, {made})" if changed else f"{place} = {made}")
+            lines.append(f"{place} = {reference_to(refilled)}({place}, {made})" if changed else f"{place} = {made}")
         elif path in named or isinstance(value, type | types.FunctionType):
             try:
                 expression, used = source_of_value(value, path.rpartition(".")[2])

@@ -39,7 +39,6 @@ from write_v1 import (
 )
 
 import gostore as gs
-from gostore import fence
 from gostore.client.backup_file import Reader
 from gostore.client.record import read_record
 from gostore.cluster import RingCache, View
@@ -53,6 +52,7 @@ from gostore.consensus.ready import HardState
 from gostore.core.errors import ConfigError, GoStoreError, NotSupported
 from gostore.core.values import unpack
 from gostore.env import Env
+from gostore.recovery import fence
 from gostore.services.cls import history, machine, masters
 from gostore.services.db.machine import Restorer, ShardMachine, unpack_command
 from gostore.storage import Wal

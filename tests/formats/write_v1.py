@@ -19,7 +19,6 @@ from pathlib import Path
 from typing import Any
 
 import gostore as gs
-from gostore import fence
 from gostore.client.backup_file import Writer
 from gostore.cluster import RingSpec, View
 from gostore.cluster.members import Member, NodeState
@@ -32,6 +31,7 @@ from gostore.consensus.pieces import fragments
 from gostore.consensus.ready import HardState
 from gostore.core.address import Address
 from gostore.env import Env, real_env
+from gostore.recovery import fence
 from gostore.services.cls.history import History
 from gostore.services.cls.machine import pack as pack_event
 from gostore.services.cls.masters import NodeEvent, apply
