@@ -7,6 +7,7 @@ from typing import Final
 
 # fmt: off
 MOVED_MODULES: Final[dict[str, str]] = {
+    "gostore.workloads.trouble": "gostore.faults.generators",
 }
 """The present path of each moved module, by its old path."""
 
@@ -17,6 +18,22 @@ MERGED_MODULES: Final[dict[str, str]] = {
 """The module that has taken over the content of each removed module."""
 
 DEFINITIONS: Final[dict[str, str]] = {
+    "gostore.faults.nemesis:DISKS": "gostore.faults.generators:DISKS",
+    "gostore.faults.nemesis:GAP_S": "gostore.faults.generators:GAP_S",
+    "gostore.faults.nemesis:LASTING_S": "gostore.faults.generators:LASTING_S",
+    "gostore.faults.nemesis:MACHINES": "gostore.faults.generators:MACHINES",
+    "gostore.faults.nemesis:NETWORK": "gostore.faults.generators:NETWORK",
+    "gostore.faults.nemesis:PROCESSES": "gostore.faults.generators:PROCESSES",
+    "gostore.faults.nemesis:PROFILES": "gostore.faults.generators:PROFILES",
+    "gostore.faults.nemesis:draw": "gostore.faults.generators:draw",
+    "gostore.lab.adversary:ACTS_S_MAX": "gostore.faults.generators:ACTS_S_MAX",
+    "gostore.lab.adversary:Allowed": "gostore.faults.generators:Allowed",
+    "gostore.lab.adversary:DISKS_S": "gostore.faults.generators:DISKS_S",
+    "gostore.lab.adversary:OFF_S_MIN": "gostore.faults.generators:OFF_S_MIN",
+    "gostore.workloads.trouble:Trouble": "gostore.faults.generators:AlternatingFaults",
+    "gostore.workloads.trouble:WORDS": "gostore.faults.generators:ALTERNATING_KINDS",
+    "gostore.workloads.trouble:check_words": "gostore.faults.generators:check_alternating_kinds",
+    "gostore.workloads.trouble:partition": "gostore.faults.generators:random_partition",
 }
 """The present ``module:name`` of each definition that was renamed or has changed its module."""
 

@@ -17,7 +17,7 @@ from gostore.experiments.files_workload import run_files
 from gostore.experiments.revision import code, new_seeds
 from gostore.experiments.row_file import Row, read_rows
 from gostore.experiments.rows import run_missing, total_of
-from gostore.faults import nemesis
+from gostore.faults import generators
 
 PROFILES: Final = ("power", "promised")
 """By turns, unless one is chosen."""
@@ -68,7 +68,7 @@ def main() -> int:
     parser.add_argument("--new", action="store_true", help="seeds that depend on the commit, instead of --first")
     parser.add_argument("--seeds", type=int, default=100)
     parser.add_argument("--seconds", type=float, default=3.0, help="virtual, of each run")
-    parser.add_argument("--faults", choices=["power", *nemesis.PROFILES], help="default: power and promised by turns")
+    parser.add_argument("--faults", choices=["power", *generators.PROFILES], help="default: alternate power, promised")
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--tally", type=Path, default=Path(".soak/files.jsonl"))
     given = parser.parse_args()

@@ -1,4 +1,4 @@
-"""A schedule: requests and faults with their times, as data that a person or a search writes.
+"""Scripted scenarios: timed client requests and faults, written as plain data by a user or by the model checker.
 
     [(0.0, "ask", "n1", "enter"), (0.5, "delay", 5.0, {"source": "n1"}), (1.0, "ask", "n2", "enter")]
 
@@ -19,7 +19,7 @@ from gostore.faults.vocabulary import WORDS
 STEPS_MAX: Final = 200
 LASTING_S_MAX: Final = 120.0
 CALM_S: Final = 5.0
-"""After the last step everything is healed, and the nodes have this long to put things right."""
+"""The time that the nodes get to recover after the last step, once all faults are healed."""
 
 POLL_S: Final = 0.2
 _DOWN: Final = ("kill", "power_cut")
@@ -29,7 +29,7 @@ Schedule = Sequence[Any]
 
 @dataclass(frozen=True, slots=True)
 class PlannedStep:
-    """At ``at_s``: a request (``word`` is ``ask``) or a fault, with what its function takes."""
+    """One step of a scenario, at ``at_s``: a request (``word`` is ``ask``) or a fault, with its arguments."""
 
     at_s: float
     word: str
@@ -38,7 +38,7 @@ class PlannedStep:
 
 
 def read_schedule(schedule: Any) -> list[PlannedStep]:
-    """Raises :class:`BadRequest` that names the step."""
+    """Parse a scenario and return its steps in time order. Raises :class:`BadRequest` that names an invalid step."""
     if not isinstance(schedule, list | tuple):
         raise BadRequest(f'a schedule is a list of steps such as (0.5, "ask", "n1", ...), not {schedule!r:.60}')
     if len(schedule) > STEPS_MAX:
@@ -60,16 +60,16 @@ def read_schedule(schedule: Any) -> list[PlannedStep]:
 
 
 async def perform(cluster: Any, steps: Sequence[PlannedStep], poll: str = "") -> None:
-    """Let the steps happen in a simulated cluster. ``poll``: a request that is sent to every node again and again.
+    """Run the steps in a simulated cluster. ``poll`` names a request that is sent to every node periodically.
 
     Raises a :class:`BadRequest` that names the step.
     """
     try:
         await _perform(cluster, steps, poll)
         return
-    except BaseExceptionGroup as errors:  # of the task group; the first says what is wrong
+    except BaseExceptionGroup as errors:  # The first error of the task group is the cause.
         first = errors.exceptions[0]
-    raise first  # here, as IPython shows an error badly if it follows from a group
+    raise first  # Raised outside the handler, because IPython displays an error badly if a group is its context.
 
 
 async def _perform(cluster: Any, steps: Sequence[PlannedStep], poll: str) -> None:

@@ -16,6 +16,7 @@ from typing import Any, Final
 from gostore.check.answer import Lines
 from gostore.check.history import History, Outcome
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
+from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
 from gostore.programs.lines import SERVICES
 from gostore.programs.node import WRONG
 from gostore.programs.program import Program, program
@@ -27,7 +28,6 @@ from gostore.workloads import workload_named
 from gostore.workloads.network import network
 from gostore.workloads.requests import Request
 from gostore.workloads.topology import TOPOLOGIES
-from gostore.workloads.trouble import Trouble, check_words
 from gostore.workloads.workload import Judgement, Workload
 
 TIMEOUT_S: Final = 5.0
@@ -159,7 +159,7 @@ def workload(
     found = replace(found, first=0)  # as solutions of the challenges expect
     timeout_s = max(1.0, latency_ms / 100) if name == "lin-kv" else TIMEOUT_S
     plan = WorkloadPlan(
-        float(seconds), float(rate), workers, check_words([faults] if isinstance(faults, str) else faults),
+        float(seconds), float(rate), workers, check_alternating_kinds([faults] if isinstance(faults, str) else faults),
         float(interval_s), timeout_s,
         {"topology": topology, "clients": workers, "consistency_model": consistency_model, "key_count": key_count,
          "max_txn_length": max_txn_length, "max_writes_per_key": max_writes_per_key, "availability": availability},
@@ -203,7 +203,7 @@ class WorkloadRun:
         names = list(cluster.nodes)
         rng = random.Random(f"workload {cluster.seed}")
         self._rng = random.Random(rng.getrandbits(64))
-        self._trouble = Trouble(cluster, plan.faults, plan.interval_s, random.Random(rng.getrandbits(64)))
+        self._faults = AlternatingFaults(cluster, plan.faults, plan.interval_s, random.Random(rng.getrandbits(64)))
         self._workload = kind(names, random.Random(rng.getrandbits(64)), plan.options)
         self.history = History(kind.model, now=lambda: cluster.sim.now)
         self.history.run, self.history.seed = cluster, cluster.seed
@@ -219,7 +219,7 @@ class WorkloadRun:
         """The whole run."""
         await self._set_up()
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._trouble.run(self._plan.seconds))
+            group.create_task(self._faults.run(self._plan.seconds))
             group.create_task(self._load(group))
         if self._workload.final:
             await self._cluster.sleep(SETTLE_S)
@@ -334,7 +334,7 @@ class WorkloadRun:
             "virtual_s": round(cluster.sim.now, 3),
             "operations": operations,
             **{outcome.value: sum(count for (_, o), count in outcomes.items() if o is outcome) for outcome in Outcome},
-            "faults": self._trouble.done,
+            "faults": self._faults.done,
             "messages": sent,
             "messages_per_operation": round(sent / operations, 2) if operations else 0.0,
             **judged.figures,

@@ -11,7 +11,7 @@ from typing import Any
 from unittest.mock import patch
 
 from gostore.experiments import judge
-from gostore.faults import Faults, Step, draw, nemesis
+from gostore.faults import Faults, Step, draw, generators, nemesis
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -37,7 +37,7 @@ def dense(
         while at_s < seconds:
             busy = [s.arguments["node"] for s in steps if s.until_s > at_s and s.word in ("kill", "power_cut", "pause")]
             word = rng.choice(words)
-            arguments = nemesis._arguments(rng, word, NODES, busy)
+            arguments = generators._arguments(rng, word, NODES, busy)
             if arguments is not None:
                 until_s = min(at_s + rng.uniform(*lasting_s), seconds)
                 steps.append(Step(round(at_s, 3), round(until_s, 3), word, arguments))

@@ -1,0 +1,309 @@
+"""Random fault generators: they choose faults from a seed and inject them through a :class:`Nemesis`.
+
+- :func:`draw` generates a whole schedule in advance, for ``gostore sim``.
+- :class:`AlternatingFaults` switches each kind of fault on and off at random intervals, for ``gostore test``.
+- :class:`StepwiseFaults` injects or undoes a fault each time it is called, for the checks of labs.
+
+Recorded seeds and replay tokens depend on the order in which a generator consumes random numbers. Do not change that
+order or an existing profile; add a new profile instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from random import Random
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest, GoStoreError, Timeout
+from gostore.core.ports import Rng
+from gostore.faults.nemesis import STOPPING, Arguments, Injection, Nemesis, Step
+
+NETWORK: Final = ("partition", "one_way", "isolate", "delay", "loss", "duplicate", "reorder")
+PROCESSES: Final = ("kill", "power_cut", "pause")
+MACHINES: Final = ("slow_disk", "skew")
+DISKS: Final = ("lose_disk", "lose_disk", "copy_disks")
+"""The faults of data directories. A kind that is listed twice is chosen twice as often."""
+
+PROFILES: Final[dict[str, tuple[str, ...]]] = {
+    "none": (),
+    "crash": ("kill", "power_cut"),
+    "network": NETWORK,
+    # These faults never make a node suspect a live one for long enough that two views of the cluster exist.
+    "promised": ("kill", "power_cut", "loss", "delay", "duplicate", "reorder", "slow_disk", "skew"),
+    "swarm": NETWORK + PROCESSES + MACHINES,
+    "disks": NETWORK + PROCESSES + MACHINES + DISKS,
+    "busy": (*NETWORK, *PROCESSES, *MACHINES, "busy", "busy"),
+}
+"""The kinds of fault in each profile of :func:`draw`. ``disks`` adds lost and copied data directories to ``swarm``, and
+``busy`` adds nodes that are starved of CPU time."""
+
+GAP_S: Final = (0.5, 4.0)
+"""The range from which the time between the starts of two scheduled faults is sampled uniformly."""
+
+LASTING_S: Final = (0.5, 6.0)
+"""The range from which the duration of a scheduled fault is sampled uniformly."""
+
+ALTERNATING_KINDS: Final = ("partition", "kill", "pause", "power_cut", "loss", "delay", "duplicate", "members")
+"""The kinds of fault that :class:`AlternatingFaults` can inject. With ``members``, a node joins and leaves again."""
+
+ACTS_S_MAX: Final = 0.3
+"""The longest time that :meth:`StepwiseFaults.power_cut` waits for its node to send a message."""
+
+DISKS_S: Final = (0.0, 0.02, 0.2)
+"""The possible durations of a save. On a slow disk, a power cut can fall between a save and the actions after it."""
+
+OFF_S_MIN: Final = 0.01
+"""The shortest power cut. It ensures that two incarnations of a node never run at the same virtual time."""
+
+
+def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[Step]:
+    """Generate a random schedule whose faults all end within ``seconds``.
+
+    Each schedule enables a random subset of the profile's kinds of fault (swarm testing: Groce et al., ISSTA 2012),
+    because some failures need the *absence* of other faults. At most a minority of the nodes is down (killed, without
+    power or paused) at a time. Raises :class:`BadRequest` for an unknown profile.
+    """
+    if profile not in PROFILES:
+        raise BadRequest(f"faults = {profile!r}: there is no such profile; there are {', '.join(PROFILES)}")
+    enabled = [kind for kind in PROFILES[profile] if rng.random() < 0.5] or list(PROFILES[profile])
+    if profile == "disks":  # About every third fault is a disk fault; the others are a random subset as usual.
+        others = [kind for kind in enabled if kind not in DISKS]
+        enabled = [*others, *DISKS * max(1, len(others) // 4)]
+    steps: list[Step] = []
+    at_s = rng.uniform(*GAP_S) if enabled else seconds
+    while at_s < seconds:
+        until_s = min(at_s + rng.uniform(*LASTING_S), seconds)
+        kind = rng.choice(enabled)
+        down = [step.arguments["node"] for step in steps if step.until_s > at_s and step.word in STOPPING]
+        arguments = _arguments(rng, kind, nodes, down)
+        if arguments is not None:
+            steps.append(Step(round(at_s, 3), round(until_s, 3), kind, arguments))
+        at_s += rng.uniform(*GAP_S)
+    return steps
+
+
+def _arguments(rng: Rng, kind: str, nodes: Sequence[str], down: Sequence[str]) -> Arguments | None:
+    """Return random arguments for a scheduled fault, or None if this kind of fault cannot be injected now."""
+    if kind in STOPPING:
+        free = [node for node in nodes if node not in down]
+        if len(down) >= max(1, (len(nodes) - 1) // 2) or len(free) < 2:
+            return None
+        return {"node": rng.choice(free)}
+    match kind:
+        case "partition" | "one_way" if len(nodes) > 1:
+            group = rng.sample(list(nodes), rng.randrange(1, len(nodes)))
+            return {"group": sorted(group)}
+        case "isolate" if len(nodes) > 1:
+            return {"node": rng.choice(nodes), "direction": rng.choice(["in", "out", "both"])}
+        case "delay":
+            return {"delay_s": round(math.exp(rng.uniform(-6.0, -1.0)), 4), "jitter_s": round(rng.uniform(0.0, 0.1), 4)}
+        case "loss" | "duplicate" | "reorder":
+            return {"probability": round(rng.uniform(0.01, 0.3), 3)}
+        case "slow_disk":
+            return {"node": rng.choice(nodes), "sync_s": round(math.exp(rng.uniform(-5.0, 0.5)), 4)}
+        case "copy_disks":
+            return {}
+        case "busy":
+            return {"node": rng.choice(nodes), "wait_s": round(math.exp(rng.uniform(-6.0, -1.0)), 4)}
+        case "skew":
+            return {"node": rng.choice(nodes), "offset_s": round(rng.uniform(-60.0, 60.0), 3)}
+    return None
+
+
+def check_alternating_kinds(words: Iterable[str]) -> tuple[str, ...]:
+    """Return the kinds of fault as a tuple. Raises :class:`BadRequest` if one is not in :data:`ALTERNATING_KINDS`."""
+    kinds = tuple(words)
+    if unknown := [kind for kind in kinds if kind not in ALTERNATING_KINDS]:
+        raise BadRequest(f"faults: there is no {unknown[0]!r}; there are {', '.join(ALTERNATING_KINDS)}")
+    return kinds
+
+
+class AlternatingFaults:
+    """Injects and undoes each kind of fault in ``words`` independently, at random intervals.
+
+    ``interval_s`` is the mean time between two changes of one kind. ``done`` counts the attempted injections.
+    """
+
+    def __init__(self, cluster: Any, words: Sequence[str], interval_s: float, rng: Random) -> None:
+        self._cluster = cluster
+        self._nemesis = Nemesis(cluster)
+        self._kinds = words
+        self._interval_s = interval_s
+        self._rng = rng
+        self.done = 0
+
+    async def run(self, seconds: float) -> None:
+        """Alternate the faults for ``seconds`` from now, then heal the network."""
+        async with asyncio.TaskGroup() as group:
+            for kind in self._kinds:
+                group.create_task(self._alternate(kind, Random(self._rng.getrandbits(64)), seconds))
+        await self._cluster.faults.heal()
+
+    async def _alternate(self, kind: str, rng: Random, seconds: float) -> None:
+        loop = asyncio.get_running_loop()
+        end_s = loop.time() + seconds
+
+        async def wait() -> None:
+            await asyncio.sleep(min(rng.uniform(0, 2 * self._interval_s), max(0.0, end_s - loop.time())))
+
+        await wait()
+        while loop.time() < end_s:
+            added = (await self._cluster.add_node()).name if kind == "members" else None
+            injections = await self._inject(kind, rng) if added is None else []
+            self.done += 1
+            await wait()
+            # Another fault may have changed the node meanwhile. If it fails to restart, the cluster's failures say why.
+            with suppress(GoStoreError):
+                if added is not None:
+                    await self._cluster.remove_node(added)
+                for injection in injections:
+                    await self._nemesis.undo(injection)
+            await wait()
+
+    async def _inject(self, kind: str, rng: Random) -> list[Injection]:
+        inject, nodes = self._nemesis.inject, list(self._cluster.nodes)
+        match kind:
+            case "partition":
+                return [await inject(kind, *groups) for groups in random_partition(rng, nodes)]
+            case "loss" | "duplicate":
+                return [await inject(kind, probability=round(rng.uniform(0.05, 0.3), 2))]
+            case "delay":
+                return [await inject(kind, delay_s=round(rng.uniform(0.01, 0.2), 3))]
+        try:
+            return [await inject(kind, node=rng.choice(nodes))]
+        except BadRequest:
+            return []  # Another fault has already stopped this node.
+
+
+def random_partition(rng: Random, nodes: Sequence[str]) -> list[tuple[list[str], ...]]:
+    """Return a random network partition as a list of cuts, each of which separates two groups of nodes.
+
+    The partition isolates one node, isolates a small minority, splits the cluster in halves, or forms a ring in which
+    every node reaches a different majority.
+    """
+    if len(nodes) < 2:
+        return []
+    shuffled = rng.sample(list(nodes), len(nodes))
+    match rng.choice(("one", "minority", "halves", "ring")):
+        case "one":
+            size = 1
+        case "minority":
+            size = max(1, rng.randint(1, max(1, (len(nodes) - 1) // 3)))
+        case "halves":
+            size = len(nodes) // 2
+        case _:
+            return _ring(shuffled)
+    return [(sorted(shuffled[:size]), sorted(shuffled[size:]))]
+
+
+def _ring(nodes: list[str]) -> list[tuple[list[str], ...]]:
+    """Return the cuts that leave each node connected to just enough of its ring neighbours to form a majority."""
+    reach = (len(nodes) // 2 + 1) // 2
+    cuts: list[tuple[list[str], ...]] = []
+    for index, node in enumerate(nodes):
+        far = [
+            other
+            for at, other in enumerate(nodes[index + 1 :], index + 1)
+            if min(at - index, len(nodes) - at + index) > reach
+        ]
+        if far:
+            cuts.append(([node], far))
+    return cuts
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Allowed:
+    """The fault model of a lab: the faults that its text allows. A run picks one value from each sequence.
+
+    ``loss`` and ``twice`` are the probabilities that a message is lost or duplicated. ``slow_s`` is the maximum delay
+    of every message. ``late_s`` is the maximum delay of a few messages, which others overtake. ``off`` limits the nodes
+    that are without power at a time, and ``cut_off`` the nodes on the smaller side of a partition.
+    """
+
+    loss: Sequence[float] = (0.0,)
+    twice: Sequence[float] = (0.0,)
+    slow_s: Sequence[float] = (0.0,)
+    late_s: Sequence[float] = (0.0,)
+    off: int = 0
+    cut_off: int = 0
+
+
+class StepwiseFaults(ABC):
+    """Injects the faults of a fault model when its caller asks for the next one.
+
+    Call :meth:`begin` once, :meth:`strike` repeatedly, and :meth:`end` once.
+    """
+
+    def __init__(self, cluster: Any, rng: Random, allowed: Allowed) -> None:
+        self.cluster = cluster
+        self.nodes = list(cluster.nodes)
+        self.dead: list[str] = []
+        """The nodes that are without power. The first one is the next to restart."""
+        self._nemesis = Nemesis(cluster)
+        self._rng = rng
+        self._allowed = allowed
+        self._partitions: list[Injection] = []
+
+    async def begin(self) -> None:
+        """Choose the network and disk conditions that last for the whole run."""
+        allowed, inject, choose = self._allowed, self._nemesis.inject, self._rng.choice
+        loss, duplication, slow_s = choose(allowed.loss), choose(allowed.twice), choose(allowed.slow_s)
+        self._set_late(choose(allowed.late_s))
+        if loss:
+            await inject("loss", probability=loss)
+        if duplication:
+            await inject("duplicate", probability=duplication)
+        if slow_s:
+            await inject("delay", delay_s=0.0, jitter_s=slow_s)
+        if allowed.off:
+            for node in self.nodes:
+                if sync_s := choose(DISKS_S):
+                    await inject("slow_disk", node=node, sync_s=sync_s)
+
+    async def strike(self) -> None:
+        """At random, cut or restore the power of one node, and create or heal one partition."""
+        rng, allowed = self._rng, self._allowed
+        if allowed.off:
+            if rng.random() < 0.4 and len(self.dead) < allowed.off:
+                await self.power_cut(rng.choice([node for node in self.nodes if node not in self.dead]))
+            elif self.dead and rng.random() < 0.6:
+                await self.restart()
+        if allowed.cut_off:
+            if self._partitions and rng.random() < 0.5:
+                await self._nemesis.undo(self._partitions.pop(0))
+            elif rng.random() < 0.4:
+                side = rng.sample(self.nodes, rng.randrange(1, allowed.cut_off + 1))
+                others = [node for node in self.nodes if node not in side]
+                self._partitions.append(await self._nemesis.inject("partition", side, others))
+
+    async def power_cut(self, node: str) -> None:
+        """Cut a node's power. Half of the cuts come right after its next send, so that a later save is lost."""
+        if self._rng.random() < 0.5:
+            with suppress(Timeout):
+                await self.cluster.events.wait_for("send", node=node, timeout_s=ACTS_S_MAX)
+        await self._nemesis.inject("power_cut", node=node)
+        self.dead.append(node)
+        await self.cluster.sleep(OFF_S_MIN)
+
+    async def restart(self) -> None:
+        """Restart the node that has been without power the longest."""
+        await self.cluster.faults.restart(self.dead.pop(0))
+
+    async def end(self) -> None:
+        """Heal the network and the disks, and restart all nodes that are without power."""
+        self._set_late(0.0)
+        self._partitions.clear()
+        await self.cluster.faults.heal()
+        for node in self.nodes:
+            await self.cluster.faults.slow_disk(node, 0.0)
+        while self.dead:
+            await self.restart()
+
+    @abstractmethod
+    def _set_late(self, late_s: float) -> None:
+        """Delay a few messages by up to ``late_s`` seconds from now on. :class:`Faults` has no such fault."""
