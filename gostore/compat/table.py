@@ -7,6 +7,8 @@ from typing import Final
 
 # fmt: off
 MOVED_MODULES: Final[dict[str, str]] = {
+    "gostore.experiments.row_file": "gostore.experiments.resumable",
+    "gostore.experiments.rows": "gostore.experiments.resumable",
     "gostore.workloads.trouble": "gostore.faults.generators",
 }
 """The present path of each moved module, by its old path."""

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from gostore.experiments.explain import Explanation, explain
 from gostore.experiments.replay import Token, replay
-from gostore.experiments.rows import total_of
+from gostore.experiments.resumable import total_of
 from gostore.experiments.soak import SoakPlan, soak, tallies
 
 VIOLATIONS_SHOWN_MAX: Final = 10

@@ -1,8 +1,8 @@
-"""Many seeds: on several processors, resumable, with a tally by commit.
+"""Soak tests: run many seeds of a simulated workload on several CPUs, and tally the results by commit.
 
-Every finished run is one JSON line of the tally file, written when it is known; so a soak may be interrupted at any
-time and goes on where it was. A line counts for the code that made it, whose commit it names: after a change to
-what it does all seeds are run again, and the tally shows both.
+Each finished run is one line of the tally file, so an interrupted soak continues where it stopped. A line is valid only
+for the code that produced it: after a change, all seeds run again, and the tally shows both commits. :func:`soak` runs
+any :class:`SoakWorkload`; :class:`SoakPlan` is the workload of ``gostore sim``.
 """
 
 from __future__ import annotations
@@ -11,29 +11,43 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from gostore.config import DbConfig
 from gostore.core.errors import BadRequest
 from gostore.experiments.replay import Token
+from gostore.experiments.resumable import Row, read_rows, run_missing
 from gostore.experiments.revision import code, commit
-from gostore.experiments.row_file import Row, read_rows
-from gostore.experiments.rows import run_missing
 from gostore.experiments.simulation import Run, run_seed
 from gostore.system.processes import processors
 
 FIELDS: Final = ("seed", "commit", "code", "nodes", "seconds", "faults", "violations")
-"""Those that this module reads from each line of a tally."""
+"""The fields that every line in a tally of ``gostore sim`` must have."""
 
 SEEDS_SHOWN_MAX: Final = 20
 
 SHARDS: Final = DbConfig().shards
-"""The default of a cluster."""
+"""The default number of shards."""
+
+
+class SoakWorkload(Protocol):
+    """A simulated workload that :func:`soak` can run for many seeds. It must be picklable."""
+
+    def run(self, seed: int, *, hashed: bool) -> Row:
+        """Run one seed and return its line of the tally. If ``hashed`` is false, no trace hash is needed."""
+        ...
+
+    def reusable_rows(self, file: Path) -> list[Row]:
+        """Return the lines of a tally that have this workload's settings and need not be run again by this code."""
+        ...
 
 
 @dataclass(frozen=True, slots=True)
 class SoakPlan:
-    """What every run of a soak has in common. ``replication``: a lesson instead of ``raft``. ``shards``: of db."""
+    """The settings that all runs of a ``gostore sim`` soak share.
+
+    ``replication`` is ``raft`` or one of the teaching replication modes. ``shards`` is the number of database shards.
+    """
 
     nodes: int = 5
     seconds: float = 30.0
@@ -43,22 +57,33 @@ class SoakPlan:
 
     @classmethod
     def of(cls, row: dict[str, Any]) -> SoakPlan:
-        """What a line of a tally was run with."""
+        """Return the settings with which a line of a tally was run."""
         return cls(row["nodes"], row["seconds"], row["faults"], shards=row.get("shards", SHARDS))
 
     @property
     def settings(self) -> dict[str, Any]:
-        """Of the cluster, where they are not the usual ones."""
+        """The cluster settings that differ from the defaults."""
         db: dict[str, Any] = {} if self.replication == "raft" else {"replication": self.replication}
         if self.shards != SHARDS:
             db["shards"] = self.shards
         return {"db": db} if db else {}
 
+    def run(self, seed: int, *, hashed: bool) -> Row:
+        return run_one(seed, self, hashed=hashed)
+
+    def reusable_rows(self, file: Path) -> list[Row]:
+        if self.replication != "raft":
+            raise BadRequest(f"a tally only counts runs with raft, not with {self.replication}: leave out the tally")
+        rows = read_tally(file)
+        if commit().endswith("+"):
+            return []  # Uncommitted code has no name, so its runs cannot be told apart.
+        return [row for row in rows if row["code"] == code() and SoakPlan.of(row) == self]
+
 
 def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]:
-    """One line of a tally. A run that is not fine always has the hash of its trace, as its token names it.
+    """Run one seed and return its line of the tally. A failed run always has a trace hash, which its token needs.
 
-    Without ``hashed``, the line is for no tally, and lacks what takes a second to find out: ``code``.
+    If ``hashed`` is false, the line is not meant for a tally and has no ``code``, which takes a second to compute.
     """
 
     def run_it(hashed: bool) -> Run:
@@ -79,45 +104,40 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
 
 
 def read_tally(file: Path) -> list[Row]:
-    """The lines of a tally file, as :func:`~gostore.experiments.row_file.read_rows` reads them."""
+    """Return the lines in a tally file of ``gostore sim``. Raises :class:`BadRequest` for any other file."""
     return read_rows(file, FIELDS, "expected a run as `gostore sim --tally` writes it")
 
 
 def soak(
     seeds: Iterable[int],
-    plan: SoakPlan,
+    plan: SoakWorkload,
     *,
     jobs: int = 1,
     file: Path | None = None,
     hashed: bool = True,
     progress: Callable[[dict[str, Any]], None] = lambda row: None,
 ) -> list[dict[str, Any]]:
-    """Run the seeds that the tally ``file`` does not have for this code and plan; the lines of all of them, by seed.
+    """Run the seeds that the tally ``file`` lacks for this code and plan, and return the lines of all seeds.
 
-    ``jobs``: processes, 0 for as many as there are processors. ``hashed``: whether the lines shall have the
-    hashes of the traces; the runs are faster without. ``progress`` is called with each new line. Raises as
-    :func:`run_seed` and :func:`read_tally`, :class:`BadRequest` for a negative ``jobs`` and for a tally of a lesson.
+    ``jobs`` is the number of processes; 0 means one per CPU. Runs are faster without ``hashed``, but a tally always has
+    trace hashes. ``progress`` is called with each new line. Raises :class:`BadRequest` for a negative ``jobs``, for a
+    file that is not a tally, and for a tally of a teaching replication mode.
     """
-    if file is not None and plan.replication != "raft":
-        raise BadRequest(f"a tally only counts runs with raft, not with {plan.replication}: leave out the tally")
     if jobs < 0:
         raise BadRequest(f"jobs = {jobs}: allowed are 0 (one for each processor) and more")
-    run = run_one if hashed or file is not None else partial(run_one, hashed=False)
     return run_missing(
-        run, list(dict.fromkeys(seeds)), plan, jobs or processors(),
-        known=_known(file, plan), file=file, progress=progress,
+        partial(_run, hashed=hashed or file is not None), list(dict.fromkeys(seeds)), plan, jobs or processors(),
+        known=[] if file is None else plan.reusable_rows(file), file=file, progress=progress,
     )  # fmt: skip
 
 
-def _known(file: Path | None, plan: SoakPlan) -> list[dict[str, Any]]:
-    if file is None or commit().endswith("+"):
-        return []  # what was never committed has no name, so its runs cannot be told apart
-    return [row for row in read_tally(file) if row["code"] == code() and SoakPlan.of(row) == plan]
+def _run(seed: int, plan: SoakWorkload, *, hashed: bool) -> Row:
+    return plan.run(seed, hashed=hashed)
 
 
 @dataclass(slots=True)
 class Tally:
-    """The results for one commit and plan."""
+    """The number of seeds, and the seeds that failed or were inconclusive, for one commit and plan."""
 
     commit: str
     plan: SoakPlan
@@ -147,11 +167,11 @@ class Tally:
 
 
 def tallies(rows: Iterable[dict[str, Any]]) -> list[Tally]:
-    """One for each commit and plan, in the order of their first line; a seed that was run again counts once."""
+    """Return one tally per commit and plan, in order of appearance. A seed that was run again counts once."""
     latest = {(row["commit"], SoakPlan.of(row), row["seed"]): row for row in rows}
-    found: dict[tuple[str, SoakPlan], Tally] = {}
-    for (made, plan, _), row in latest.items():
-        if (made, plan) not in found:
-            found[made, plan] = Tally(made, plan)
-        found[made, plan].add(row)
-    return list(found.values())
+    by_run: dict[tuple[str, SoakPlan], Tally] = {}
+    for (revision, plan, _), row in latest.items():
+        if (revision, plan) not in by_run:
+            by_run[revision, plan] = Tally(revision, plan)
+        by_run[revision, plan].add(row)
+    return list(by_run.values())

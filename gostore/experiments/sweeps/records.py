@@ -1,22 +1,21 @@
-"""The rows of a sweep in a file: one line of JSON each, written as soon as the row is known.
+"""The results file of a sweep: finds the rows that are already computed, and stores each new row at once.
 
-A line holds ``settings``, ``seed``, ``source``, ``values``, ``error``, ``token``, ``version`` and ``cpu_s``. It may
-have ``text``, a hash of the source that all versions of Python share, and ``failures`` if nodes of its
-clusters failed. A row is identified by the first three. A last line that is not whole (the process was killed while it
-wrote) is cut off, and its row is run again.
+A row has the fields ``settings``, ``seed``, ``source``, ``values``, ``error``, ``token``, ``version`` and ``cpu_s``.
+The first three identify it. It may also have ``text``, a hash of the source that all versions of Python share, and
+``failures`` if nodes of its clusters failed. :mod:`gostore.experiments.resumable` defines the file format.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import sys
 from collections.abc import Iterable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import IO, Any, Final, Self
 
 from gostore.core.errors import BadRequest
-from gostore.experiments.row_file import Row, rows_in, write_rows
+from gostore.experiments.resumable import Row, open_result_file, rows_in, write_rows
 from gostore.usercode.identity import FORMER_DIGITS, Source
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
@@ -31,41 +30,40 @@ def key_of(settings: dict[str, Any], seed: int, source: str) -> Key:
 
 
 def python_of(version: str) -> str:
-    """``gostore 0123, python 3.11.7`` is "python 3.11"."""
+    """Return the Python release in a row's version: ``python 3.11`` for ``gostore 0123, python 3.11.7``."""
     return version.rpartition(", ")[2].rpartition(".")[0]
 
 
 class Records:
-    """An open file of rows, or none. Use it as a context manager: one sweep at a time writes to a file."""
+    """The finished rows of a sweep, stored in a file unless ``path`` is None.
+
+    Use it as a context manager, which locks the file against other sweeps.
+    """
 
     def __init__(self, path: str | Path | None) -> None:
         self._path = None if path is None else Path(path)
         self._file: IO[bytes] | None = None
+        self._stack = ExitStack()
         self.rows: dict[Key, Row] = {}
         self._foreign: dict[tuple[str, int], list[Row]] | None = None
-        """Those of other versions of Python, by settings and seed."""
+        """The rows that other versions of Python have computed, by settings and seed."""
         self._latest: dict[str, str] = {}
-        """Their latest source for each setting."""
+        """The latest source hash among these rows, for each combination of settings."""
 
     def __enter__(self) -> Self:
-        """Raises :class:`BadRequest` for a file that holds something else, or that another sweep writes to."""
-        if self._path is None:
-            return self
-        self._path.parent.mkdir(parents=True, exist_ok=True)
-        file = self._path.open("ab+")
-        try:
-            self._lock(file)
-            self._read(file)
-        except BaseException:
-            file.close()
-            raise
-        self._file = file
+        """Open and read the file. Raises :class:`BadRequest` if it has other content, or another sweep is using it."""
+        if self._path is not None:
+            with ExitStack() as stack:
+                self._file = stack.enter_context(open_result_file(self._path))
+                self._lock(self._file)
+                rows, _ = rows_in(self._file, self._path, FIELDS, "not a row of a sweep")
+                self.rows = {key_of(row["settings"], row["seed"], row["source"]): row for row in rows}
+                self._stack = stack.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._file is not None:
-            self._file.close()
-            self._file = None
+        self._stack.close()
+        self._file = None
 
     def add(self, rows: Iterable[Row]) -> None:
         rows = list(rows)
@@ -74,14 +72,15 @@ class Records:
             write_rows(self._file, rows)
 
     def take_over(self, keys: Iterable[Key], whole: Source, rows: Iterable[Source]) -> None:
-        """Count rows under these keys whose source has another name.
+        """Reuse stored rows for ``keys`` that were computed by the same code under a different source hash.
 
-        ``rows``: the source of each; its function may be known by its script, or by where it was imported. ``whole``:
-        of the sweep with all classes in its settings, which released versions name. Former ones name fewer digits, and
-        count only once: when the source changes later, their rows are to be run again.
+        ``rows`` has the source of each key. Its hash depends on whether the function ran as a script or was imported.
+        ``whole`` is the source of the sweep with all classes in its settings, which is what earlier releases hashed.
+        The oldest releases stored a shorter hash. Such rows are reused only once, so that they are computed again
+        after a later change of the source.
         """
         newer = {(settings, seed) for settings, seed, source in self.rows if len(source) > FORMER_DIGITS}
-        found = []
+        reused = []
         for (settings, seed, name), source in zip(keys, rows, strict=True):
             if (settings, seed, name) in self.rows:
                 continue
@@ -91,18 +90,18 @@ class Records:
             for other in (source.elsewhere, whole.elsewhere, name[:FORMER_DIGITS], whole.digest[:FORMER_DIGITS]):
                 row = self.rows.get((settings, seed, other))
                 if row is not None and (len(other) > FORMER_DIGITS or (settings, seed) not in newer):
-                    found.append({**row, "source": name})
+                    reused.append({**row, "source": name})
                     break
             else:
                 if (row := self._of_another_python(settings, seed, source)) is not None:
-                    found.append({**row, "source": name, "text": source.text})
-        self.add(found)
+                    reused.append({**row, "source": name, "text": source.text})
+        self.add(reused)
 
     def _of_another_python(self, settings: str, seed: int, source: Source) -> Row | None:
-        """The same row, if another version of Python has computed it: that has other names for the same source.
+        """Return the equivalent row from another version of Python, whose bytecode gives a different source hash.
 
-        A row has the hash of its source's text. Former releases did not write it; of theirs, those of the latest source
-        count, and a warning names their version.
+        Rows are matched by the hash of their source text. Earlier releases did not store that hash; their rows match if
+        they belong to the latest source, and a warning names their version.
         """
         if self._foreign is None:
             self._foreign, self._latest = {}, {}
@@ -124,9 +123,3 @@ class Records:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
             raise BadRequest(f"{self._path}: another sweep writes to this file; wait for it, or use another") from None
-
-    def _read(self, file: IO[bytes]) -> None:
-        rows, whole = rows_in(file, str(self._path), FIELDS, "not a row of a sweep")
-        self.rows = {key_of(row["settings"], row["seed"], row["source"]): row for row in rows}
-        if whole < file.seek(0, os.SEEK_END):
-            file.truncate(whole)

@@ -23,8 +23,8 @@ import msgpack
 from gostore import token_text
 from gostore.core.arguments import own_number
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.experiments.resumable import Row
 from gostore.experiments.revision import commit
-from gostore.experiments.row_file import Row
 from gostore.experiments.sweeps.compute import Job, Outcome, computing, seed_everything
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.records import VERSION, Key, Records, key_of, python_of

@@ -1,0 +1,149 @@
+"""Resumable series of runs: each finished run is one JSON line of a result file, and a restart runs only the rest.
+
+Sweeps and soak tests share this file format. If a process is killed while it writes, the last line is incomplete; that
+line is dropped and its run is repeated. A file with any other content is rejected and left unchanged.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import IO, Any, TypeVar
+
+from gostore.core.errors import BadRequest, GoStoreError
+from gostore.system.pool import Lost, Pool
+
+Row = dict[str, Any]
+Plan = TypeVar("Plan")
+
+
+def rows_in(lines: IO[bytes], name: str | Path, fields: Sequence[str], complaint: str) -> tuple[list[Row], int]:
+    """Return the complete rows of an open result file, and the number of bytes that they occupy.
+
+    Every row must have all ``fields``. Empty lines are skipped. Raises :class:`BadRequest`, with ``name``, the line
+    number and ``complaint``, for a line that is neither a row nor the incomplete last row.
+    """
+    rows, size = [], 0
+    lines.seek(0)
+    for number, line in enumerate(lines, 1):
+        is_complete = line.endswith(b"\n")
+        if not is_complete:
+            line = line.rstrip(b"\0")  # After a power failure, some file systems fill unwritten blocks with zeros.
+            if _is_start_of_row(line, fields):
+                break
+        if line.strip():
+            try:
+                row = dict(json.loads(line))
+            except (ValueError, TypeError, RecursionError) as error:
+                raise BadRequest(f"{name}, line {number}: {complaint}: {error!s:.100}") from None
+            if missing := [field for field in fields if field not in row]:
+                raise BadRequest(f"{name}, line {number}: {complaint}; it has no {', '.join(missing)}")
+            rows += [row] if is_complete else []
+        size += len(line) if is_complete else 0
+    return rows, size
+
+
+def _is_start_of_row(line: bytes, fields: Sequence[str]) -> bool:
+    """Return whether an unterminated line is what an interrupted write of a row leaves behind."""
+    starts = [b'{"%s":' % field.encode() for field in fields]
+    if not any(line.startswith(start) or start.startswith(line) for start in starts):
+        return False
+    try:
+        json.loads(line)
+    except (ValueError, RecursionError):
+        return True
+    return False
+
+
+def read_rows(file: Path, fields: Sequence[str], complaint: str) -> list[Row]:
+    """Return the rows of a result file (see :func:`rows_in`), or no rows if the file does not exist."""
+    if not file.exists():
+        return []
+    with file.open("rb") as lines:
+        return rows_in(lines, file, fields, complaint)[0]
+
+
+@contextmanager
+def open_result_file(file: Path) -> Iterator[IO[bytes]]:
+    """Open a result file for reading and appending, and create it and its folder if necessary."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    with file.open("ab+") as lines:
+        yield lines
+
+
+def write_rows(lines: IO[bytes], rows: Iterable[Row]) -> None:
+    """Append rows to an open result file that :func:`rows_in` has accepted, after dropping an incomplete last row."""
+    if lines.seek(0, os.SEEK_END):
+        lines.seek(-1, os.SEEK_END)
+        if lines.read(1) != b"\n":
+            lines.seek(0)
+            lines.truncate(lines.read().rfind(b"\n") + 1)
+    lines.write(b"".join(json.dumps(row, separators=(",", ":")).encode() + b"\n" for row in rows))
+    lines.flush()
+
+
+def append_row(file: Path, row: Row) -> None:
+    """Append one row to a result file (see :func:`write_rows`)."""
+    with open_result_file(file) as lines:
+        write_rows(lines, [row])
+
+
+def run_missing(
+    run: Callable[[int, Plan], Row],
+    seeds: Sequence[int],
+    plan: Plan,
+    jobs: int,
+    *,
+    known: Iterable[Row],
+    file: Path | None,
+    progress: Callable[[Row], None],
+) -> list[Row]:
+    """Return one row per seed. Seeds without a ``known`` row are run, and their rows are appended to ``file``.
+
+    ``progress`` is called with each new row. Raises the same errors as :func:`run_all`.
+    """
+    rows = {row["seed"]: row for row in known}
+    for row in run_all(run, [seed for seed in seeds if seed not in rows], plan, jobs):
+        if file is not None:
+            append_row(file, row)
+        rows[row["seed"]] = row
+        progress(row)
+    return [rows[seed] for seed in seeds]
+
+
+def total_of(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
+    """Add up the counts by name, in the order in which the names first appear."""
+    total: Counter[str] = Counter()
+    for each in counts:
+        total.update(each)
+    return total
+
+
+def run_all(run: Callable[[int, Plan], Row], seeds: Sequence[int], plan: Plan, jobs: int) -> Iterator[Row]:
+    """Run the seeds in ``jobs`` processes, and yield each row as soon as it is ready.
+
+    A single job runs in this process, so that an error keeps its traceback. If worker processes died, raises a
+    :class:`GoStoreError` at the end that names their seeds.
+    """
+    if min(jobs, len(seeds)) <= 1:
+        for seed in seeds:
+            yield run(seed, plan)
+        return
+    lost = []
+    with Pool(partial(_running, run, plan), seeds, jobs) as pool:
+        for seed, row in pool:
+            if isinstance(row, Lost):
+                lost.append(f"seed {seed} has no result: {row.why}")
+            else:
+                yield row
+    if lost:
+        raise GoStoreError("\n".join(lost))
+
+
+def _running(run: Callable[[int, Plan], Row], plan: Plan) -> Callable[[int], Row]:
+    return lambda seed: run(seed, plan)
