@@ -9,6 +9,8 @@ from typing import Final
 MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.experiments.row_file": "gostore.experiments.resumable",
     "gostore.experiments.rows": "gostore.experiments.resumable",
+    "gostore.pictures": "gostore.lazy_views",
+    "gostore.token_text": "gostore.core.replay_token",
     "gostore.workloads.trouble": "gostore.faults.generators",
 }
 """The present path of each moved module, by its old path."""
@@ -32,6 +34,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.lab.adversary:Allowed": "gostore.faults.generators:Allowed",
     "gostore.lab.adversary:DISKS_S": "gostore.faults.generators:DISKS_S",
     "gostore.lab.adversary:OFF_S_MIN": "gostore.faults.generators:OFF_S_MIN",
+    "gostore.pictures:picture": "gostore.lazy_views:load_view",
     "gostore.workloads.trouble:Trouble": "gostore.faults.generators:AlternatingFaults",
     "gostore.workloads.trouble:WORDS": "gostore.faults.generators:ALTERNATING_KINDS",
     "gostore.workloads.trouble:check_words": "gostore.faults.generators:check_alternating_kinds",

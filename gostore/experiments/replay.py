@@ -28,11 +28,11 @@ from typing import TYPE_CHECKING, Any, Final, Self, cast, overload
 
 import msgpack
 
-from gostore import token_text
+from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.core.replay_token import TokenKind
 from gostore.experiments.revision import commit
-from gostore.explore import path as steps
 from gostore.faults import Step
 from gostore.recordings.recording import SUFFIX, Recording, opened_recording
 from gostore.sim.errors import Stopped
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from gostore.explore.repeated import Repeated
     from gostore.explore.replay import Replayed
 
-PREFIX: Final = "gs1."
+PREFIX: Final = TokenKind.SIMULATION.value
 TOKEN_SIZE_BYTES_MAX: Final = 64 * 1024
 
 LIBRARIES: Final = ("aiohttp", "msgpack", "sortedcontainers", "xxhash")
@@ -101,7 +101,7 @@ class Token:
         ]  # fmt: skip
         if self.settings:
             wire.append(self.settings)
-        return token_text.text_of(msgpack.packb(wire), PREFIX)
+        return replay_token.text_of(msgpack.packb(wire), PREFIX)
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -113,7 +113,7 @@ class Token:
             )
         text = text.strip()
         try:
-            match msgpack.unpackb(token_text.data_of(text, PREFIX, TOKEN_SIZE_BYTES_MAX)):
+            match msgpack.unpackb(replay_token.data_of(text, PREFIX, TOKEN_SIZE_BYTES_MAX)):
                 case [
                     int(seed), int(nodes), float(seconds), str(profile), steps, bytes(sha256), dict(versions), *more
                 ]:  # fmt: skip
@@ -352,16 +352,19 @@ def replay(
     Raises :class:`BadRequest` for an invalid token, and for a token of another Python version, whose traces differ,
     unless ``anyway`` is set. Other differences, such as another commit, are listed in ``differences``.
     """
-    if _is_recording(token):
+    kind = replay_token.kind_of(token) if isinstance(token, str) else None
+    if kind is not None:
+        replay_token.reject_other_kinds(cast(str, token), TokenKind.SIMULATION, TokenKind.COUNTEREXAMPLE)
+    elif _is_recording(token):
         return _repeated(cast(Any, token), protocol, check, always, others)
     if check is not None:
         raise BadRequest("check: only the replay of a recording takes one; a token knows the check of its search")
-    if isinstance(token, str) and token.strip().startswith(steps.PREFIX):
+    if kind is TokenKind.COUNTEREXAMPLE:
         if protocol is None:
             raise BadRequest("this token is one of gs.explore and needs the class: gs.replay(token, Turn)")
         from gostore.explore.replay import replay as replay_steps
 
-        return replay_steps(token, protocol, always=always, others=others)
+        return replay_steps(cast(str, token), protocol, always=always, others=others)
     if protocol is not None:
         raise BadRequest("this token is one of `gostore sim`, which runs no class of yours: gs.replay(token)")
     found = token if isinstance(token, Token) else Token.parse(cast(str, token))
@@ -378,8 +381,7 @@ def _is_recording(token: Any) -> bool:
     """Whether it is no token but a recording, or the name of its file."""
     if not isinstance(token, str):
         return isinstance(token, Recording | os.PathLike)
-    text = token.strip()
-    return not text.startswith((PREFIX, steps.PREFIX)) and (text.endswith(SUFFIX) or os.path.exists(token))
+    return token.strip().endswith(SUFFIX) or os.path.exists(token)
 
 
 def _repeated(

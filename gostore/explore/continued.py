@@ -14,7 +14,7 @@ from gostore.explore.nodes import Event as NodeEvent
 from gostore.explore.nodes import Outcome
 from gostore.explore.search import Failure, Invariant, judged
 from gostore.explore.world import Broken, Rules, Step, World
-from gostore.pictures import picture
+from gostore.lazy_views import load_view
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.texts import content_of
 from gostore.protocol.values import short, unpack
@@ -71,7 +71,7 @@ class Continued:
 
     def space_time(self, **options: Any) -> Any:
         """The run with its end as a space-time diagram."""
-        return picture("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
+        return load_view("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
 
     def _read(self, start: SimProtocolCluster) -> None:
         arrived = {event.cause for event in start.events if event.kind in ("recv", "drop")}

@@ -15,8 +15,9 @@ from typing import Any, Final, Self
 
 import msgpack
 
-from gostore import token_text
+from gostore.core import replay_token
 from gostore.core.errors import BadRequest
+from gostore.core.replay_token import TokenKind
 from gostore.explore.judges import Ask
 from gostore.explore.nodes import Event
 from gostore.explore.search import Failure, Invariant, judged
@@ -25,7 +26,7 @@ from gostore.protocol.program import Runnable
 from gostore.protocol.texts import text_of as content_text
 from gostore.protocol.values import disclosed, enclosed, pack, unpack
 
-PREFIX: Final = "gx1."
+PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
 _START: Final = Event("start")
 
@@ -52,7 +53,7 @@ class Token:
     def __str__(self) -> str:
         asks = [[[ask.client, ask.node, ask.kind, enclosed(pack(ask.args))] for ask in client] for client in self.asks]
         wire = [getattr(self, item.name) if item.name != "asks" else asks for item in fields(self)]
-        return token_text.text_of(msgpack.packb(wire), PREFIX)
+        return replay_token.text_of(msgpack.packb(wire), PREFIX)
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -61,7 +62,7 @@ class Token:
         if len(text) > TOKEN_SIZE_BYTES_MAX:
             raise BadRequest(f"a token has at most {TOKEN_SIZE_BYTES_MAX:,} characters; this one has {len(text):,}")
         try:
-            data = token_text.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
+            data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
             wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
             nodes, channels, network, answers, asks, check, steps, what, kind, classes = wire
             made = tuple(tuple(Ask(a, b, c, tuple(disclosed(args))) for a, b, c, args in client) for client in asks)

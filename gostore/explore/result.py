@@ -16,7 +16,7 @@ from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup
 from gostore.explore.turning import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
 from gostore.explore.world import Budget
-from gostore.pictures import picture
+from gostore.lazy_views import load_view
 
 _UNKNOWN: Final = object()
 
@@ -97,13 +97,13 @@ class Exploration:
         """
         if self._setup is None or self._setup.start is not None:
             raise BadRequest("this search began in the middle of a run, whose own events say what happened")
-        return picture("situations_of_search", "situations")(self._setup, self._always, self._budget)
+        return load_view("situations_of_search", "situations")(self._setup, self._always, self._budget)
 
     def play(self) -> Any:
         """Open the failure in the player, at its first step. Raises :class:`BadRequest` if there is none."""
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to play: {self.sentence}")
-        return picture("open_failure", "play")(self._setup, self._token, self._always)
+        return load_view("open_failure", "play")(self._setup, self._token, self._always)
 
     def space_time(self, **options: Any) -> Any:
         """The failure as a space-time diagram. Raises :class:`BadRequest` if there is none."""

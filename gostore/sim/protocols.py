@@ -21,7 +21,7 @@ from gostore.client.nodes import Life, NodeHandle
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.twins import sync_twin
 from gostore.faults.schedule import Schedule, perform, read_schedule
-from gostore.pictures import picture
+from gostore.lazy_views import load_view
 from gostore.protocol import beside, names_of, opened
 from gostore.protocol.driver import Driver
 from gostore.protocol.program import Runnable
@@ -353,7 +353,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def turning_point(self, check: Any = None) -> Any:
         """When was it too late to keep this promise? ``check``: as for ``gs.check``."""
-        return picture("repeat_run", "turning_point")(
+        return load_view("repeat_run", "turning_point")(
             self.run(self.recording()), self.programs(), check
         ).turning_point()
 

@@ -17,7 +17,7 @@ from gostore.client.snapshot import SCHEMA_VERSION
 from gostore.core.errors import BadRequest, NotSupported, RequestFailed, Timeout
 from gostore.core.events import Event
 from gostore.core.twins import Runner, sync_twin
-from gostore.pictures import picture
+from gostore.lazy_views import load_view
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
 from gostore.usercode.failures import line_below, note_failure
@@ -195,7 +195,7 @@ class ProtocolCluster(Cluster):
 
     def situations(self, check: Any = None) -> Any:
         """What happened in this run, and what never did. ``check``: what the class promises, as for ``gs.check``."""
-        return picture("situations_of", "situations")(self, check)
+        return load_view("situations_of", "situations")(self, check)
 
     def apps(self) -> dict[str, Any]:
         """The user's objects; only a simulation has them in this process."""

@@ -21,7 +21,7 @@ from typing import Any, Final, NoReturn
 from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event
 from gostore.core.twins import Runner, SyncTwins, sync_twin
-from gostore.pictures import picture
+from gostore.lazy_views import load_view
 from gostore.trace import files, tables
 from gostore.trace.causality import Causality
 from gostore.trace.kept import KeptEvents, Message, event_of
@@ -297,7 +297,7 @@ class Journal(SyncTwins):
         :class:`NotSupported` without the notebook packages.
         """
         by_message = not by_time and any(event.data.get("service") == "protocol" for event in self)
-        return picture("Steps" if by_message else "Recording", "play")(self, title=title)
+        return load_view("Steps" if by_message else "Recording", "play")(self, title=title)
 
     def counts(self) -> dict[str, int]:
         """Number of events of each kind, the most frequent first."""

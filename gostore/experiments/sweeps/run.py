@@ -20,9 +20,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgpack
 
-from gostore import token_text
+from gostore.core import replay_token
 from gostore.core.arguments import own_number
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.core.replay_token import TokenKind
 from gostore.experiments.resumable import Row
 from gostore.experiments.revision import commit
 from gostore.experiments.sweeps.compute import Job, Outcome, computing, seed_everything
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
 ROWS_MAX: Final = 10_000_000
 """More rows are surely a mistake in the settings."""
 
-PREFIX: Final = "gx1."
+PREFIX: Final = TokenKind.SWEEP_ROW.value
 
 TOKEN_SIZE_BYTES_MAX: Final = 64 << 20
 """Unpacked. A setting may be a long list."""
@@ -422,7 +423,7 @@ def _other_versions(rows: Iterable[Row]) -> str:
 
 
 def _token(name: str, labels: Mapping[str, Any], seed: int, source: str) -> str:
-    return token_text.text_of(msgpack.packb([name, dict(labels), seed, source], default=_pack_large), PREFIX)
+    return replay_token.text_of(msgpack.packb([name, dict(labels), seed, source], default=_pack_large), PREFIX)
 
 
 def _pack_large(number: int) -> msgpack.ExtType:
@@ -431,14 +432,15 @@ def _pack_large(number: int) -> msgpack.ExtType:
 
 
 def _parse(text: str) -> tuple[str, dict[str, Any], int, str]:
+    text = text.strip()
+    replay_token.reject_other_kinds(text, TokenKind.SWEEP_ROW)
+    if replay_token.kind_of(text) is None:
+        raise BadRequest(f"{text[:40]!r} is not the token of a sweep's row; a token starts with {PREFIX!r}")
     try:
-        if not text.startswith(PREFIX):
-            raise ValueError
-        name, labels, seed, source = msgpack.unpackb(
-            token_text.data_of(text, PREFIX, TOKEN_SIZE_BYTES_MAX), ext_hook=lambda _, digits: int(digits)
-        )
-    except (ValueError, TypeError):
-        raise BadRequest(f"{text[:40]!r} is not the token of a sweep's row; a token starts with {PREFIX!r}") from None
+        data = replay_token.data_of(text[len(PREFIX) :], "", TOKEN_SIZE_BYTES_MAX)  # Old rows have another prefix.
+        name, labels, seed, source = msgpack.unpackb(data, ext_hook=lambda _, digits: int(digits))
+    except (ValueError, TypeError) as error:
+        raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
     return name, labels, seed, source
 
 

@@ -1,0 +1,42 @@
+"""Loads diagrams, widgets and players by name, for the lower layers whose objects display themselves with them.
+
+``cluster.plot()`` and ``journal.space_time()`` belong to packages below ``viz``, ``play`` and ``explore``, and need
+notebook libraries that a cluster does not. This module is the only way for them to reach upward. import-linter cannot
+see imports by name, so a contract in ``pyproject.toml`` lists the packages that may use this module.
+"""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable
+from typing import Any, Final
+
+from gostore.core.errors import NotSupported
+from gostore.install import how_to_install
+
+HOMES: Final = {
+    "ClusterView": "gostore.viz.widget",
+    "Recording": "gostore.viz.recording",
+    "Steps": "gostore.viz.steps",
+    "graph_of": "gostore.viz.graph",
+    "open_failure": "gostore.play.player",
+    "plot": "gostore.viz.figures",
+    "repeat_run": "gostore.explore.repeated",
+    "situations_of": "gostore.play.passed",
+    "situations_of_search": "gostore.play.passed",
+    "space_time": "gostore.viz.spacetime",
+    "violation": "gostore.viz.violation",
+}
+"""The module that defines each class or function that :func:`load_view` can load."""
+
+
+def load_view(name: str, method: str) -> Callable[..., Any]:
+    """Import and return the class or function ``name``. ``method`` names the caller, for the error message.
+
+    Raises :class:`NotSupported` if the notebook packages are not installed.
+    """
+    try:
+        view: Callable[..., Any] = getattr(importlib.import_module(HOMES[name]), name)
+    except ImportError as error:
+        raise NotSupported(f"{method}() needs {error.name}; {how_to_install('notebook')}") from None
+    return view
