@@ -1,4 +1,5 @@
-"""Programs in any language as nodes. See ``docs/languages.md``.
+"""Run programs written in any language as the nodes of a cluster. See ``docs/languages.md``.
 
-The bridge is :mod:`gostore.programs.node`: it takes the place of a protocol's core, and nothing else knows of it.
+The programs speak Maelstrom's protocol: JSON messages on stdin and stdout. The adapter is :mod:`gostore.programs.node`.
+It replaces the core of a protocol node, so the rest of GoStore treats a program like a protocol class.
 """

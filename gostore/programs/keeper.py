@@ -1,7 +1,8 @@
-"""The process that keeps the programs of a cluster: it starts them, and ends them with all that they have started.
+"""The supervisor process, which starts a cluster's external programs and kills them with all their descendants.
 
-The cluster's process asks through a socket (``gostore.programs.kept``) and gets the pipes of each program, so that
-messages need no detour. When the socket closes, whatever the reason, every program ends, with its children.
+The cluster's process sends commands over a socket (:mod:`gostore.programs.kept`). It receives the pipes of each
+program, so messages do not pass through the supervisor. When the socket closes for any reason, the supervisor kills
+every program and its children.
 """
 
 from __future__ import annotations
@@ -24,51 +25,54 @@ from gostore.system.lifeline import PR_SET_PDEATHSIG, prctl
 from gostore.system.processes import descendants
 
 END_S: Final = 1.0
-"""How long a program that has closed its output may take to end."""
+"""Seconds to wait for a program to exit after it has closed its stdout."""
 
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
 
 class Keeper:
-    """All programs of a cluster, by numbers."""
+    """Supervises the processes of all external programs of one cluster. A number identifies each program."""
 
     def __init__(self) -> None:
         self._programs: dict[int, subprocess.Popen[bytes]] = {}
         self._root = Path(tempfile.mkdtemp(prefix="gostore-programs-"))
 
     def start(self, number: int, command: list[str], directory: str, log: str) -> tuple[int, str, str, str]:
-        """Its process id, where it runs, the file that gets its stderr, and what went wrong."""
-        place = directory if directory and Path(directory).is_dir() else str(self._root / f"{number}")
+        """Start a program and return (process id, working directory, path of its stderr log, error message).
+
+        If the program cannot be started, the process id is 0. Otherwise the error message is empty.
+        """
+        working_dir = directory if directory and Path(directory).is_dir() else str(self._root / f"{number}")
         log = log or str(self._root / f"{number}.log")
-        Path(place).mkdir(parents=True, exist_ok=True)
+        Path(working_dir).mkdir(parents=True, exist_ok=True)
         try:
             with open(log, "ab") as errors:
-                # No other thread runs here that could hold a lock while `prctl` is called in the child.
+                # `preexec_fn` is safe here: this process has no other thread that could hold a lock during the fork.
                 process = subprocess.Popen(
-                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, cwd=place, bufsize=0,
+                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, cwd=working_dir, bufsize=0,
                     start_new_session=True, preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL),  # noqa: PLW1509
                 )  # fmt: skip
         except OSError as error:
-            return 0, place, log, f"cannot be started: {error.strerror or error}"
+            return 0, working_dir, log, f"cannot be started: {error.strerror or error}"
         self._programs[number] = process
-        return process.pid, place, log, ""
+        return process.pid, working_dir, log, ""
 
     def pass_pipes(self, number: int, to: socket.socket) -> None:
-        """Where it reads, and where it prints. They are closed here."""
+        """Send the descriptors of a program's stdin and stdout pipes over the socket ``to``, then close them here."""
         pipes = [pipe for pipe in (self._programs[number].stdin, self._programs[number].stdout) if pipe is not None]
         socket.send_fds(to, [b"."], [pipe.fileno() for pipe in pipes])
         for pipe in pipes:
             pipe.close()
 
     def status(self, number: int) -> int | None:
-        """How a program ended that has closed its output; None: it has not."""
+        """Return the exit status of a program that has closed its stdout, or None if it does not exit in time."""
         try:
             return self._programs[number].wait(END_S)
         except subprocess.TimeoutExpired:
             return None
 
     def kill(self, number: int) -> None:
-        """End it with all that it has started."""
+        """Kill a program and all its descendants."""
         process = self._programs.pop(number, None)
         if process is None:
             return
@@ -80,11 +84,11 @@ class Keeper:
         process.wait()
 
     def close(self) -> None:
-        """End everything, also what has left its program's group."""
+        """Kill all programs, even descendants that left their process group, and delete the temporary files."""
         for number in list(self._programs):
             self.kill(number)
-        while left := descendants(os.getpid()):
-            for pid in left:
+        while remaining := descendants(os.getpid()):
+            for pid in remaining:
                 _kill(pid)
                 with contextlib.suppress(ChildProcessError):
                     os.waitpid(pid, 0)
@@ -101,7 +105,7 @@ def send(to: socket.socket, value: Any) -> None:
 
 
 def receive(source: socket.socket) -> Any:
-    """Raises ``EOFError`` when the other end is closed."""
+    """Read one msgpack value from the socket. Raises ``EOFError`` if the other end is closed."""
     return msgpack.unpackb(frames.receive(source.recv))
 
 
@@ -112,10 +116,10 @@ def main() -> None:
     keeper = Keeper()
     try:
         while True:
-            what, number, *arguments = receive(cluster)
-            answer = getattr(keeper, what)(number, *arguments)
-            send(cluster, answer)
-            if what == "start" and answer[0]:
+            method, number, *arguments = receive(cluster)
+            result = getattr(keeper, method)(number, *arguments)
+            send(cluster, result)
+            if method == "start" and result[0]:
                 keeper.pass_pipes(number, cluster)
     except (EOFError, OSError):
         pass

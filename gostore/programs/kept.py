@@ -1,4 +1,4 @@
-"""The programs of one cluster, and the process that keeps them (``gostore.programs.keeper``)."""
+"""The client of the supervisor process (:mod:`gostore.programs.keeper`) that runs a cluster's external programs."""
 
 from __future__ import annotations
 
@@ -20,82 +20,88 @@ from gostore.usercode.modules import on_first_import
 
 
 class ProgramError(GoStoreError):
-    """A program broke the protocol, or has ended."""
+    """An external program could not be started, violated the protocol, or exited."""
 
     code = "program_error"
 
 
 class Kept:
-    """Starts with its first program, and ends with the cluster, or with this process."""
+    """Starts and kills the external programs of one cluster by sending commands to a supervisor process.
+
+    The supervisor starts with the first program. It exits when the cluster is closed or this process exits.
+    """
 
     def __init__(self) -> None:
         self.requests: dict[tuple[str, int], int] = {}
-        """(client, msg_id) -> the number of the request, for all nodes: one may answer what another has passed on."""
+        """Maps (client, msg_id) to the number of a pending request. All nodes share this table, because one node may
+        reply to a request that another node forwarded.
+        """
         self.goes_on = False
-        """Whether a program has printed something by itself: then a run does not repeat exactly."""
+        """Whether a program has printed output without receiving input. Such a run is not exactly reproducible."""
         self.watched = True
-        """Whether the system showed of every program when it rested."""
-        self._keeper: socket.socket | None = None
+        """Whether the operating system has allowed idle detection for every program so far."""
+        self._supervisor: socket.socket | None = None
         self._numbers = 0
         self._lock = threading.Lock()
-        self._end: Any = None
+        self._finalizer: Any = None
 
     def start(self, command: Sequence[str], directory: str, log: str, now_s: float) -> tuple[int, str, Running]:
-        """The program's number, and where it runs: in ``directory`` if that is there. Raises :class:`ProgramError`.
+        """Start a program and return its number, its working directory and a handle to its process.
 
-        ``log``: the file that gets its stderr; by default one that is removed in the end.
+        The program runs in ``directory`` if that exists, otherwise in a temporary directory. ``log`` is the file for
+        its stderr; if it is empty, a temporary file is used. Raises :class:`ProgramError`.
         """
-        if self._keeper is None:
-            self._begin()
-        assert self._keeper is not None
+        if self._supervisor is None:
+            self._start_supervisor()
+        assert self._supervisor is not None
         self._numbers = number = self._numbers + 1
         with self._lock:
-            pid, place, log, wrong = self._ask("start", number, command, directory, log)
-            if wrong:
-                raise ProgramError(f"{command[0]} {wrong}")
-            _, pipes, _, _ = socket.recv_fds(self._keeper, 1, 2)
-        return number, place, Running(pid, pipes[0], pipes[1], log, now_s)
+            pid, working_dir, log, error = self._call("start", number, command, directory, log)
+            if error:
+                raise ProgramError(f"{command[0]} {error}")
+            _, pipes, _, _ = socket.recv_fds(self._supervisor, 1, 2)
+        return number, working_dir, Running(pid, pipes[0], pipes[1], log, now_s)
 
     def how_ended(self, number: int) -> str:
-        """Of a program that has closed its output."""
+        """Describe, for an error message, how a program that has closed its stdout terminated."""
         with self._lock:
-            status = self._ask("status", number)
+            status = self._call("status", number)
         if status is None:
             return "has closed its standard output"
         return f"was ended by {signal.Signals(-status).name}" if status < 0 else f"has ended with status {status}"
 
     def kill(self, number: int) -> None:
-        """End it with all that it has started."""
-        if self._keeper is not None:
+        """Kill a program and all its descendants."""
+        if self._supervisor is not None:
             with self._lock:
-                self._ask("kill", number)
+                self._call("kill", number)
 
     def close(self) -> None:
-        """End all of them, and remove their files. May be called again."""
-        if self._end is not None:
-            self._end()
-            self._keeper = None
+        """Kill all programs and delete their temporary files. Calling it again has no effect."""
+        if self._finalizer is not None:
+            self._finalizer()
+            self._supervisor = None
 
-    def _begin(self) -> None:
-        connections_max()  # each program takes some descriptors
+    def _start_supervisor(self) -> None:
+        connections_max()  # raises the limit on open files: each program needs several descriptors
         with contextlib.ExitStack() as stack:
-            for enter in on_first_import:  # a simulation starts no processes, except for this one
+            for enter in on_first_import:  # a simulation forbids starting processes; allow this one
                 stack.enter_context(enter())
-            self._keeper, other = socket.socketpair()
+            self._supervisor, other = socket.socketpair()
             with other:
                 process = subprocess.Popen(
                     [sys.executable, "-P", "-m", "gostore.programs.keeper", str(other.fileno())],
                     pass_fds=[other.fileno()], stdin=subprocess.DEVNULL, start_new_session=True,
                 )  # fmt: skip
-        self._end = weakref.finalize(self, _close, process, self._keeper)
+        self._finalizer = weakref.finalize(self, _close, process, self._supervisor)
 
-    def _ask(self, *question: Any) -> Any:
-        assert self._keeper is not None
+    def _call(self, *command_parts: Any) -> Any:
+        assert self._supervisor is not None
         try:
-            send(self._keeper, question)
-            return receive(self._keeper)
+            send(self._supervisor, command_parts)
+            return receive(self._supervisor)
         except (EOFError, OSError):
-            raise ProgramError("the process that keeps the programs has ended") from None
+            raise ProgramError("the supervisor process of the programs has exited") from None
 
 
 def _close(process: subprocess.Popen[bytes], keeper: socket.socket) -> None:

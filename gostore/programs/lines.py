@@ -1,8 +1,9 @@
-"""The lines that programs read and print: one JSON object each, as the runner Maelstrom defines them.
+"""The message format of external programs: one JSON object per line, as defined by Maelstrom.
 
     {"id": 17, "src": "c3", "dest": "n1", "body": {"type": "read", "msg_id": 4, "key": 0}}
 
-A node prints the same without ``id``. Its content is free, but for ``type`` and what links a reply to its request.
+A program reads lines like this one, and prints the same format without ``id``. The body may hold any fields; only
+``type`` and the fields that link a reply to its request have a fixed meaning.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from gostore.protocol.node import Send
 from gostore.protocol.values import pack, short, unpack
 
 SERVICES: Final = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
-"""Nodes that a program finds beside the others, if its cluster has them."""
+"""Names of the built-in services that a program can send messages to, if its cluster was started with them."""
 
 ERRORS: Final = {
     0: "timeout", 1: "node-not-found", 10: "not-supported", 11: "temporarily-unavailable", 12: "malformed-request",
@@ -22,61 +23,64 @@ ERRORS: Final = {
     30: "txn-conflict",
 }  # fmt: skip
 INDEFINITE: Final = (0, 13)
-"""After these, and after codes of the program's own, the request may have had an effect."""
+"""Indefinite error codes: the request may have taken effect. Codes that a program defines are also indefinite."""
 
 SHOWN: Final = 300
-"""Characters of a line in an error."""
+"""Maximum number of characters of a program's error text that an error message quotes."""
 
 _FIELDS: Final = ("id", "src", "dest", "body")
 
 
 class WrongLine(ValueError):
-    """A line that is no message; its text says what was expected."""
+    """A program printed a line that is not a valid message. The exception's text says what was expected."""
 
 
 class ProgramMessage(NamedTuple):
-    """``sender``: the node, or the client whose request it passes on."""
+    """A message to or from an external program.
+
+    ``sender`` is the sending node, or the client whose request that node forwards.
+    """
 
     sender: str
     to: str
     body: dict[str, Any]
 
     def line(self, number: int) -> bytes:
-        """As a program reads it."""
+        """Encode the message as the JSON line that a program reads, with ``number`` as its ``id``."""
         message = {"id": number, "src": self.sender, "dest": self.to, "body": self.body}
         return json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
 
     def sent_by(self, name: str) -> Send:
-        """On its way from the node ``name``. Raises ``ValueError`` if it is too large."""
+        """Return the action by which node ``name`` sends this message. Raises ``ValueError`` if it is too large."""
         content = self.body if self.sender == name else [self.sender, self.body]
         try:
             data = pack(content)
-        except ValueError:  # a number of more than 64 bits travels as text
+        except ValueError:  # an integer does not fit in 64 bits, so send the content as a JSON string
             data = pack(json.dumps(content))
         return Send(self.to, short(str(self.body.get("type", "message")), 40), data)
 
     @classmethod
     def received(cls, sender: str, to: str, data: bytes) -> ProgramMessage:
-        """From the node ``sender``, which may have passed it on."""
+        """Decode a message from the node ``sender``, which may have forwarded it on behalf of a client."""
         content = unpack(data)
         content = json.loads(content) if isinstance(content, str) else content
         return cls(content[0], to, content[1]) if isinstance(content, list) else cls(sender, to, content)
 
 
 def read_line(line: bytes, name: str) -> ProgramMessage:
-    """What the node ``name`` has printed. Raises :class:`WrongLine`."""
+    """Parse and validate a line that the node ``name`` printed. Raises :class:`WrongLine`."""
     try:
         message = json.loads(line, parse_constant=_no_constant)
     except RecursionError:
-        raise WrongLine("expected one JSON object a line; this is nested too deeply") from None
+        raise WrongLine("expected one JSON object per line; this is nested too deeply") from None
     except ValueError as error:
-        raise WrongLine(f"expected one JSON object a line, and other text on stderr ({error})") from None
+        raise WrongLine(f"expected one JSON object per line, and other text on stderr ({error})") from None
     if not isinstance(message, dict):
         raise WrongLine('expected an object {"src": ..., "dest": ..., "body": {...}}')
     if missing := [field for field in _FIELDS[1:] if field not in message]:
         raise WrongLine(f"the field {missing[0]} is missing")
     if unknown := [field for field in message if field not in _FIELDS]:
-        raise WrongLine(f"the field {short(unknown[0], 40)} is unknown; its place is in the body")
+        raise WrongLine(f"the field {short(unknown[0], 40)} is unknown; put it in the body")
     sender = message["src"]
     if sender != name and not (isinstance(sender, str) and is_client(sender)):
         raise WrongLine(f"src is {short(sender, 40)!r}, but this node is {name!r}")
@@ -88,34 +92,37 @@ def read_line(line: bytes, name: str) -> ProgramMessage:
 
 
 def _no_constant(text: str) -> float:
-    raise ValueError(f"{text} is no JSON")
+    raise ValueError(f"{text} is not valid JSON")
 
 
 def is_client(name: str) -> bool:
-    """Whether a name is one of a client: it begins with a c."""
+    """Return whether ``name`` is a client's name. By Maelstrom's convention, those start with ``c``."""
     return name.startswith("c")
 
 
 def pack_reply(body: dict[str, Any]) -> bytes:
-    """What a client gets: the body without its numbers. A number of more than 64 bits becomes a text."""
-    told = {name: value for name, value in body.items() if name not in ("in_reply_to", "msg_id")}
+    """Serialize a reply for the client, without its message ids. Integers wider than 64 bits become strings."""
+    fields = {name: value for name, value in body.items() if name not in ("in_reply_to", "msg_id")}
     try:
-        return pack(told)
+        return pack(fields)
     except ValueError:
-        return pack(_with_texts(told))
+        return pack(_stringify_big_ints(fields))
 
 
-def _with_texts(value: Any) -> Any:
+def _stringify_big_ints(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _with_texts(one) for name, one in value.items()}
+        return {name: _stringify_big_ints(item) for name, item in value.items()}
     if isinstance(value, list):
-        return [_with_texts(one) for one in value]
+        return [_stringify_big_ints(item) for item in value]
     return str(value) if isinstance(value, int) and not -(1 << 63) <= value < 1 << 64 else value
 
 
 def refusal(body: dict[str, Any]) -> dict[str, Any]:
-    """The reason in the ``RequestFailed`` of a client that got an error: text, code, whether it surely did nothing."""
+    """Convert a program's error reply to the ``reason`` of the client's ``RequestFailed`` exception.
+
+    The result has the keys ``text``, ``code`` and ``definite`` (true if the request certainly had no effect).
+    """
     code = body.get("code")
     name = ERRORS.get(code, "an error of its own") if isinstance(code, int) else "an error without a code"
-    told = f": {short(body['text'], SHOWN)}" if body.get("text") else ""
-    return {"text": f"{name} ({code}){told}", "code": code, "definite": code in ERRORS and code not in INDEFINITE}
+    detail = f": {short(body['text'], SHOWN)}" if body.get("text") else ""
+    return {"text": f"{name} ({code}){detail}", "code": code, "definite": code in ERRORS and code not in INDEFINITE}

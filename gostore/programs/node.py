@@ -1,11 +1,12 @@
-"""One start of a program as a node: events go in as lines, and the lines that it prints are actions.
+"""The adapter that runs an external program as one incarnation of a protocol node.
 
-It takes the place of :class:`gostore.protocol.node.Core`. A client's request is a message from a client; the answer is
-the reply with the same number. Three names stand for what the node itself has, as ``me`` does for a class: ``timer``,
-``disk`` and ``app``.
+It replaces :class:`gostore.protocol.node.Core`: events are written to the program as JSON lines, and the lines that the
+program prints become actions. A client request is a message from a client, and its reply is the message whose
+``in_reply_to`` matches. Three reserved destinations give a program the facilities that a protocol class gets from
+``me``: ``timer``, ``disk`` and ``app``.
 
-A program that sets timers of its own goes on by itself, on the clock of the machine. While one does, the simulated time
-waits for that clock. Such a run does not repeat exactly.
+A program that uses its own timers runs on the real clock. While such a timer is pending, simulated time waits for the
+real clock, and the run is not exactly reproducible.
 """
 
 from __future__ import annotations
@@ -29,32 +30,39 @@ if TYPE_CHECKING:
     from gostore.programs.program import Program
 
 CLIENT: Final = "c0"
-"""The client that sends ``init``."""
+"""Name of the client that sends the ``init`` message."""
 CLIENT_OF: Final = "c-"
-"""The client of requests that name none is called so, with the name of its node."""
+"""Prefix of the default client name: a request that names no client comes from this prefix plus the node's name."""
 
 INIT_S_MAX: Final = 10.0
-"""Until a program has to answer ``init``; it may ask services before. While it starts, no simulated time passes."""
+"""Seconds that a program has to reply to ``init``. It may call services first. No simulated time passes while its
+process starts.
+"""
 
 TICK_S_MIN: Final = 0.002
-"""A program that goes on by itself is visited when its first timer expires, but not more often than this."""
+"""Minimum interval, in seconds, between polls of a program that uses its own timers. The program is otherwise polled
+when its earliest timer expires.
+"""
 
 IDS_EACH_LIFE: Final = 1_000_000
-"""The numbers of requests go on after a restart: other nodes may remember them."""
+"""Size of the range of request ids for each incarnation. Ids are not reused after a restart, because other nodes may
+remember them.
+"""
 
 WRONG: Final = "wrong line: "
-"""The note about a line that is no message begins so."""
+"""Prefix of the ``note`` event that reports an invalid line printed by a program."""
 WRONG_MAX: Final = 20
-"""Of one start of a node; of more, only the number is noted."""
+"""Maximum number of invalid lines that are reported for one incarnation of a node. Further ones are only counted."""
 
 _TICK: Final = "tick"
 _INIT: Final = "init"
 
 
 class ProgramCore(Core):
-    """See :class:`gostore.protocol.node.Core`. ``saved``: its directory, which outlives the program, and its value.
+    """A protocol core (:class:`gostore.protocol.node.Core`) that passes each event to an external program.
 
-    ``log``: the file that gets its stderr, or empty.
+    ``saved`` is the node's persistent state: the program's working directory, which survives restarts, and the value
+    that the program saved. ``log`` is the file for the program's stderr; it may be empty.
     """
 
     saves_repeat = False
@@ -64,16 +72,16 @@ class ProgramCore(Core):
         super().__init__(None, Steps(), name, peers, life=life, rng=start["rng"], clock=clock, saved=saved)
         self.known.update(peers)
         self.app = SimpleNamespace(program=" ".join(program.command), read=0, printed=0)
-        """What the live view shows of the node."""
+        """The attributes that the live view shows for this node: the command, and the lines read and printed."""
         assert program.kept is not None
         self._program = program
-        self._kept = program.kept
+        self._supervisor = program.kept
         self._log = log
         clocks = Clock.of(clock)
         self._now = clocks.steady_s or clocks.wall_s
         self._state: dict[str, Any] = unpack(saved) if saved is not None else {}
-        """On the disk: ``directory``, and the ``value`` that the program has saved."""
-        self._place = program.place or self._state.get("directory", "")
+        """The persistent state: the working ``directory``, and the ``value`` that the program saved."""
+        self._working_dir = program.place or self._state.get("directory", "")
         self._number = 0
         self._running: Running
         self._requests = program.kept.requests
@@ -81,22 +89,22 @@ class ProgramCore(Core):
         self._first_id = (life - 1) * IDS_EACH_LIFE + 1
         self._init: Any = None
         self._ready = False
-        self._wrong = 0
-        self._early: list[tuple[str, dict[str, Any]]] = []
-        """Requests that wait until the program is ready."""
+        self._invalid_lines = 0
+        self._queued_requests: list[tuple[str, dict[str, Any]]] = []
+        """Client requests that are queued until the program has replied to ``init``."""
 
     # events
 
     def start(self) -> list[Action]:
-        """Start the program, and give it its name and those of the others. It is ready when it has answered."""
-        return self._event("start", self._begin)
+        """Start the program and send it ``init`` with the names of all nodes. It is ready once it has replied."""
+        return self._event("start", self._start_program)
 
     def message(self, sender: str, data: bytes) -> list[Action]:
-        return self._event("on_message", lambda: self._hear(ProgramMessage.received(sender, self.name, data)))
+        return self._event("on_message", lambda: self._route_message(ProgramMessage.received(sender, self.name, data)))
 
     def request(self, number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
-        """``args``: the fields of the message, and perhaps the name of the client."""
-        return self._event("on_request", lambda: self._ask(number, kind, args))
+        """Pass a client request to the program. ``args`` holds the message's fields and, optionally, a client name."""
+        return self._event("on_request", lambda: self._send_request(number, kind, args))
 
     def timer(self, name: Hashable) -> list[Action]:
         return self._event("on_timer", lambda: self._expire(name))
@@ -106,7 +114,7 @@ class ProgramCore(Core):
         self.known.update(peers)
 
     def end(self) -> None:
-        """The node has been killed."""
+        """Kill the program, because its node was killed."""
         if not self.failed:
             self.failed = True
             self._release()
@@ -128,11 +136,13 @@ class ProgramCore(Core):
             )
         return actions
 
-    def _begin(self) -> None:
+    def _start_program(self) -> None:
         command = self._program.command
-        self._number, place, self._running = self._kept.start(command, self._place, self._log, self._now())
-        if place != self._place:
-            self._state = {"directory": place}
+        self._number, working_dir, self._running = self._supervisor.start(
+            command, self._working_dir, self._log, self._now()
+        )
+        if working_dir != self._working_dir:
+            self._state = {"directory": working_dir}
             self.save(pack(self._state))
         nodes = sorted((name for name in self.known if name not in SERVICES), key=_natural)
         init = {"type": "init", "msg_id": self._id_for(CLIENT), "node_id": self.name, "node_ids": nodes}
@@ -140,17 +150,17 @@ class ProgramCore(Core):
             init |= {"life": self.life, "saved": self._state.get("value")}
         self._init = init["msg_id"]
         self.do(SetTimer(_INIT, INIT_S_MAX))
-        self._give(CLIENT, init)
+        self._write_input(CLIENT, init)
 
-    def _hear(self, message: ProgramMessage) -> None:
-        """A message from another node: for the program, or the answer that one of our clients waits for."""
+    def _route_message(self, message: ProgramMessage) -> None:
+        """Route a message from another node: to the program, or to the local client whose request it answers."""
         sender, _, body = message
         if is_client(sender) and "in_reply_to" in body:
-            self._answer(sender, body)
+            self._complete_request(sender, body)
         else:
-            self._give(sender, body)
+            self._write_input(sender, body)
 
-    def _ask(self, number: int, kind: str, args: tuple[Any, ...]) -> None:
+    def _send_request(self, number: int, kind: str, args: tuple[Any, ...]) -> None:
         client = f"{CLIENT_OF}{self.name}"
         fields: dict[str, Any] = {}
         if self._program.values:
@@ -158,58 +168,62 @@ class ProgramCore(Core):
         elif args:
             fields, client = args if len(args) == 2 else (args[0], client)
             if len(args) > 2 or not isinstance(fields, dict) or not is_client(str(client)):
-                wrong = f"a program gets one dictionary of fields, such as ask('n1', {kind!r}, {{'key': 1}})"
-                self.do(Reply(number, False, pack(wrong)))
+                error = f"a program gets one dictionary of fields, such as ask('n1', {kind!r}, {{'key': 1}})"
+                self.do(Reply(number, False, pack(error)))
                 return
         body = {"type": kind, "msg_id": self._id_for(client), **fields}
         self._requests[client, int(body["msg_id"])] = number
         if self._ready:
-            self._give(client, body)
+            self._write_input(client, body)
         else:
-            self._early.append((client, body))
+            self._queued_requests.append((client, body))
 
     def _expire(self, name: Hashable) -> None:
         if name == _INIT:
-            told = f"has not answered init within {INIT_S_MAX:.0f} s: does it print a whole line?"
-            raise ProgramError(f"{self._program.command[0]} {told}")
+            problem = f"has not answered init within {INIT_S_MAX:.0f} s: does it print a whole line?"
+            raise ProgramError(f"{self._program.command[0]} {problem}")
         if isinstance(name, tuple):
-            self._give("timer", {"type": "expired", "name": json.loads(name[0])})
+            self._write_input("timer", {"type": "expired", "name": json.loads(name[0])})
             return
-        heard = self._running.wait(self._now())
-        self._kept.goes_on = self._kept.goes_on or bool(heard.lines)
-        self._take(heard)
+        output = self._running.wait(self._now())
+        self._supervisor.goes_on = self._supervisor.goes_on or bool(output.lines)
+        self._handle_output(output)
 
-    # what the program reads
+    # input to the program
 
     def _id_for(self, client: str) -> int:
-        found = self._next_id.get(client, self._first_id)
-        self._next_id[client] = found + 1
-        return found
+        msg_id = self._next_id.get(client, self._first_id)
+        self._next_id[client] = msg_id + 1
+        return msg_id
 
-    def _give(self, sender: str, body: dict[str, Any]) -> None:
+    def _write_input(self, sender: str, body: dict[str, Any]) -> None:
         self.app.read += 1
-        self._take(self._running.give(ProgramMessage(sender, self.name, body).line(self.app.read)))
+        self._handle_output(self._running.give(ProgramMessage(sender, self.name, body).line(self.app.read)))
 
-    # what it prints
+    # output of the program
 
-    def _take(self, heard: Heard) -> None:
-        """Threads may print in any order. What goes to different nodes at once is put in order, so that it repeats."""
-        self._kept.watched = self._kept.watched and self._running.watched
+    def _handle_output(self, heard: Heard) -> None:
+        """Turn the lines that the program printed into actions.
+
+        Threads may print in any order, so messages that were printed together are sorted by destination to keep the run
+        reproducible.
+        """
+        self._supervisor.watched = self._supervisor.watched and self._running.watched
         waiting: list[tuple[str, bytes, ProgramMessage]] = []
         for line in heard.lines:
             self.app.printed += 1
             try:
                 message = read_line(line, self.name)
             except WrongLine as error:
-                self._complain(error, line)
+                self._report_invalid_line(error, line)
                 continue
-            if (message.to, message.body.get("type")) in _OWN:
+            if (message.to, message.body.get("type")) in _LOCAL_COMMANDS:
                 self._perform_all(waiting)
                 waiting = []
             waiting.append((message.to, line, message))
         self._perform_all(waiting)
         if heard.wrong or heard.ended:
-            raise ProgramError(f"{self._program.command[0]} {heard.wrong or self._kept.how_ended(self._number)}")
+            raise ProgramError(f"{self._program.command[0]} {heard.wrong or self._supervisor.how_ended(self._number)}")
         if heard.wakes_s < NEVER:
             self.do(SetTimer(_TICK, max(heard.wakes_s, TICK_S_MIN)))
 
@@ -218,16 +232,16 @@ class ProgramCore(Core):
             try:
                 self._perform(message)
             except (ValueError, TypeError) as error:
-                self._complain(error, line)
+                self._report_invalid_line(error, line)
 
     def _perform(self, message: ProgramMessage) -> None:
-        """Raises :class:`WrongLine`."""
+        """Send a message that the program printed, or run it as a local command. Raises :class:`WrongLine`."""
         _, to, body = message
         if to in self.known:
             self.do_later(message.sent_by(self.name))
         elif is_client(to):
             self._reply(message)
-        elif (own := _OWN.get((to, body.get("type")))) is not None:
+        elif (own := _LOCAL_COMMANDS.get((to, body.get("type")))) is not None:
             own(self, body)
         elif to in SERVICES:
             raise WrongLine(f"there is no service {to} here; start it with gs.program(..., services=[{to!r}])")
@@ -236,27 +250,27 @@ class ProgramCore(Core):
 
     def _reply(self, message: ProgramMessage) -> None:
         _, client, body = message
-        answers = body.get("in_reply_to")
-        if type(answers) is not int:
+        request_id = body.get("in_reply_to")
+        if type(request_id) is not int:
             raise WrongLine("a message to a client needs in_reply_to, the msg_id of its request")
-        if client == CLIENT and answers == self._init and not self._ready:
+        if client == CLIENT and request_id == self._init and not self._ready:
             if body.get("type") != "init_ok":
                 raise WrongLine("expected the answer init_ok")
             self._ready = True
             self.do(CancelTimer(_INIT))
-            early, self._early = self._early, []
+            early, self._queued_requests = self._queued_requests, []
             for request in early:
-                self._give(*request)
-        elif (client, answers) in self._requests:
-            self._answer(client, body)
+                self._write_input(*request)
+        elif (client, request_id) in self._requests:
+            self._complete_request(client, body)
         elif (home := client.removeprefix(CLIENT_OF)) in self.known and home != self.name:
-            # The client is at another node, in another process, which has passed its request on.
+            # The client is attached to another node, in another process, which forwarded the request.
             self.do_later(ProgramMessage(client, home, body).sent_by(self.name))
 
-    def _answer(self, client: str, body: dict[str, Any]) -> None:
+    def _complete_request(self, client: str, body: dict[str, Any]) -> None:
         number = self._requests.pop((client, body["in_reply_to"]), None)
         if number is None:
-            return  # a second answer, or one to a client that has gone
+            return  # a duplicate reply, or the client is no longer waiting
         if body.get("type") == "error":
             refused = refusal(body)
             self.do_later(Reply(number, False, pack(refused["text"] if self._program.values else refused)))
@@ -279,26 +293,26 @@ class ProgramCore(Core):
     def _deliver(self, body: dict[str, Any]) -> None:
         self.do_later(Deliver(pack(body.get("value"))))
 
-    def _complain(self, error: Exception, line: bytes) -> None:
-        self._wrong += 1
+    def _report_invalid_line(self, error: Exception, line: bytes) -> None:
+        self._invalid_lines += 1
         text = f"{error}: {short(line.decode(errors='replace'), 300)}"
-        if self._wrong <= WRONG_MAX:
-            more = " (more of them are not shown)" if self._wrong == WRONG_MAX else ""
+        if self._invalid_lines <= WRONG_MAX:
+            more = " (more of them are not shown)" if self._invalid_lines == WRONG_MAX else ""
             self.do(Note(f"{WRONG}{text}{more}"))
 
     def _release(self) -> None:
         if self._number:
-            self._kept.kill(self._number)
+            self._supervisor.kill(self._number)
             self._running.close()
 
 
-_OWN: Final[dict[tuple[str, Any], Callable[[ProgramCore, dict[str, Any]], None]]] = {
+_LOCAL_COMMANDS: Final[dict[tuple[str, Any], Callable[[ProgramCore, dict[str, Any]], None]]] = {
     ("timer", "set"): ProgramCore._set_timer,
     ("timer", "cancel"): ProgramCore._cancel_timer,
     ("disk", "save"): ProgramCore._save_value,
     ("app", "deliver"): ProgramCore._deliver,
 }
-"""(name, type of the message) -> what the node itself does for its program."""
+"""Maps (reserved destination, message type) to the method that runs this local command for the program."""
 
 
 def _natural(name: str) -> tuple[str, int]:

@@ -1,4 +1,4 @@
-"""``gs.program(["./node"])``: a program in any language as a protocol, like a class."""
+"""Wraps a program in any language so that it can replace a protocol class: ``gs.program(["./node"])``."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ Word = str | os.PathLike[str]
 def program(
     command: Word | Sequence[Word], *, services: Iterable[str] = (), logs: str | os.PathLike[str] | None = None
 ) -> Program:
-    """A program as a protocol: ``gs.simulate(5, protocol=gs.program(["./node"]))``.
+    """Wrap an external program as a protocol: ``gs.simulate(5, protocol=gs.program(["./node"]))``.
 
-    Every node runs it as a process of its own, which reads and prints messages as lines of JSON. ``command``: the
-    program with its arguments; no shell is used. ``services``: nodes that the program finds beside the others:
-    ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. ``logs``: a directory for what the nodes print to stderr, in
+    Every node runs the program in a separate process, which reads and prints messages as lines of JSON. ``command`` is
+    the program with its arguments; no shell is used. ``services`` lists built-in services to start as additional nodes:
+    ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. ``logs`` is a directory for the nodes' stderr, which goes to
     ``n1.log`` and so on. See ``docs/languages.md``.
 
     ``await cluster.ask("n1", "read", {"key": 1})`` sends a request and returns the body of the reply.
@@ -43,25 +43,25 @@ def program(
     if unknown := [name for name in wanted if name not in SERVICES]:
         raise ConfigError(f"services: there is no {unknown[0]!r}; there are {', '.join(SERVICES)}")
     folder = "" if logs is None else os.path.abspath(logs)
-    return Program(_found([os.fspath(word) for word in words]), tuple(wanted), folder)
+    return Program(_resolve_command([os.fspath(word) for word in words]), tuple(wanted), folder)
 
 
-def _found(words: list[str]) -> tuple[str, ...]:
-    """The command with whole paths, as every node has a directory of its own."""
+def _resolve_command(words: list[str]) -> tuple[str, ...]:
+    """Return the command with absolute paths, because every node runs in a different working directory."""
     first = words[0]
     path = shutil.which(first)
     if path is None:
         file = Path(first)
         if file.is_file():
             hint = "" if os.sep in first else f" and call it ./{first}"
-            told = f"run `chmod +x {first}`{hint}, or put its interpreter before it"
-            raise ConfigError(f"{first} is not executable: {told}")
+            remedy = f"run `chmod +x {first}`{hint}, or put its interpreter before it"
+            raise ConfigError(f"{first} is not executable: {remedy}")
         raise ConfigError(f"there is no program {first!r}")
-    return os.path.abspath(path), *map(_whole, words[1:])
+    return os.path.abspath(path), *map(_absolute_path, words[1:])
 
 
-def _whole(word: str) -> str:
-    """A file by its whole path, also before the name of its class, as in ``turn.py:Turn``."""
+def _absolute_path(word: str) -> str:
+    """Make an argument absolute if it names a file, also in the form ``turn.py:Turn``."""
     file, colon, cls = word.rpartition(":")
     if colon and file.endswith(".py") and Path(file).is_file():
         return f"{os.path.abspath(file)}:{cls}"
@@ -70,10 +70,11 @@ def _whole(word: str) -> str:
 
 @dataclass(frozen=True, eq=False)
 class Program:
-    """What the nodes of a cluster run; see :class:`gostore.protocol.program.Runnable`.
+    """An external program that the nodes of a cluster run; see :class:`gostore.protocol.program.Runnable`.
 
-    ``first``: the number in the name of the first node. ``values``: requests and answers are plain values, as those of
-    a class. ``place``: the directory in which the program of a single node runs; by default a temporary one.
+    ``first`` is the number in the name of the first node. If ``values`` is true, requests and replies carry plain
+    values, as with a protocol class, instead of dictionaries of fields. ``place`` is the working directory of a single
+    node's program; by default it is a temporary directory.
     """
 
     command: tuple[str, ...]
@@ -83,7 +84,7 @@ class Program:
     values: bool = False
     place: str = ""
     kept: Kept | None = None
-    """The processes, if a cluster has opened it."""
+    """The supervisor client that runs the processes; None until a cluster has called :meth:`opened`."""
 
     @property
     def name(self) -> str:
@@ -92,20 +93,20 @@ class Program:
 
     @property
     def source(self) -> PolicySource:
-        """How a real process gets it; see :func:`runnable_of`."""
+        """The serialized form in which a node process receives this program; :func:`runnable_of` decodes it."""
         return PolicySource(self.name, MARK + json.dumps({"command": self.command, "values": self.values}))
 
     def opened(self) -> Self:
-        """The same for one cluster, which closes it."""
+        """Return a copy with its own process supervisor, for one cluster. That cluster must close it."""
         return replace(self, kept=Kept())
 
     def close(self) -> None:
-        """End all processes."""
+        """Kill all processes of this program."""
         if self.kept is not None:
             self.kept.close()
 
     def beside(self) -> dict[str, Any]:
-        """The services, as protocols that run beside the nodes."""
+        """Return the requested built-in services, by name, as protocols to run on additional nodes."""
         from gostore.programs.services import CLASSES
         from gostore.protocol import prepare
 
@@ -129,12 +130,12 @@ class Program:
 
 
 MARK: Final = "#!program "
-"""The source of a program begins so, where that of a class would be."""
+"""Prefix that marks a ``PolicySource`` as an external program rather than the source code of a class."""
 
 
 def runnable_of(source: PolicySource, place: str) -> Runnable:
-    """What a node in a real process runs: a class, or a program, whose directory is ``place``."""
+    """Decode ``source`` in a node process: return a protocol class, or a program that runs in directory ``place``."""
     if not source.source.startswith(MARK):
         return ClassProgram(source)
-    told = json.loads(source.source.removeprefix(MARK))
-    return Program(tuple(told["command"]), values=told["values"], place=place, logs=os.path.dirname(place)).opened()
+    spec = json.loads(source.source.removeprefix(MARK))
+    return Program(tuple(spec["command"]), values=spec["values"], place=place, logs=os.path.dirname(place)).opened()

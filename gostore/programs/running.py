@@ -1,8 +1,8 @@
-"""A program that runs beside a simulation: it gets one line at a time, and may print until it rests.
+"""Drives the process of an external program in lockstep with a simulation, one input line at a time.
 
-After a line, the simulation waits until the program has read it and all its threads wait. What it has printed until
-then is the answer. So the simulated network decides the order of everything that programs read, and a program without
-clocks, timers and threads of its own behaves the same in every run.
+After writing a line, the simulation waits until the program has read it and is idle, that is, all its threads are
+blocked. Everything printed until then is the program's response. The simulated network therefore decides the order of
+all input, and a program that uses no clocks, timers or threads behaves the same in every run.
 """
 
 from __future__ import annotations
@@ -17,42 +17,46 @@ from gostore.programs.threads import AVAILABLE, BUSY, CLOCK, NEVER, Look, NotWat
 from gostore.system.processes import descendants, processor_s
 
 WORK_S_MAX: Final = 10.0
-"""Processor time that a program may take before it reads its next line."""
+"""CPU time, in seconds, that a program may use before it reads a pending input line."""
 WORKS_S: Final = 0.25
-"""A program that has read its line and works for so long, without printing anything, is one that never rests."""
+"""A program that has read its input and then uses this many CPU seconds without printing is taken to be busy-polling:
+it will never be idle.
+"""
 RESTLESS_S: Final = 0.002
-"""What such a program gets after each line. What it prints later is taken later."""
+"""Seconds that a busy-polling program may run after each input line. Later output is collected at the next poll."""
 DEAF_S_MAX: Final = 10.0
-"""How long a program may wait for something else while a line is there to be read."""
+"""Seconds that a program may block on something else while an input line is waiting to be read."""
 PRINTED_BYTES_MAX: Final = 64 << 20
-"""What a program may print after one line."""
+"""Maximum number of bytes that a program may print in response to one input line."""
 LOG_BYTES_MAX: Final = 256 << 20
-"""Of one program's stderr."""
+"""Maximum size, in bytes, of one program's stderr log."""
 LAST_BYTES: Final = 4_000
 LAST_LINES: Final = 32
-"""Of stdout and of stderr, for the report."""
+"""Number of final lines of stdout, and of stderr, that a failure report shows."""
 
 SILENCE_MS: Final = 20
-"""Where the system does not show what threads do, a program rests when it has printed nothing for so long."""
+"""Where thread states cannot be inspected, a program counts as idle after this many milliseconds without output."""
 LAG_S_MAX: Final = 0.05
-"""If programs take longer than the simulated time, their clocks are not made to wait for more than this later."""
+"""If the real clock gets more than this many seconds ahead of simulated time, the two are realigned, so that the
+simulation does not rush to catch up with a program's timers.
+"""
 TICKS: Final = 2
-"""Rounds of the thread that looks after the others, in which it has found nothing to do."""
+"""Number of rounds in which the Go runtime's monitor thread must find no work before the program counts as idle."""
 PAUSES_S: Final = (0.000_05, 0.005)
-"""Between two looks: at first, and at most."""
+"""Initial and maximum pause, in seconds, between two checks of whether a program is idle."""
 
 PROCESSES_EVERY: Final = 64
-"""Lines after which new processes of a program are looked for."""
+"""A program is scanned for new child processes once per this many input lines."""
 
 _sleep = getattr(time.sleep, "__wrapped__", time.sleep)
-"""That of the machine, also while a simulation steps."""
+"""The real ``time.sleep``, which works even while a simulation has patched the ``time`` module."""
 
 
 class Heard(NamedTuple):
-    """What a program has printed until it rested.
+    """The lines that a program printed before it became idle, and its state at that point.
 
-    ``wakes_s``: in how many seconds it will go on by itself. ``wrong``: why it is of no more use. ``ended``: it has
-    closed its output.
+    ``wakes_s`` is the number of seconds until one of its own timers fires. ``wrong`` is the reason why it must be
+    killed, or empty. ``ended`` is true if it has closed its stdout.
     """
 
     lines: list[bytes]
@@ -62,7 +66,11 @@ class Heard(NamedTuple):
 
 
 class Running:
-    """``stdin`` and ``stdout``: our ends of its pipes; ``log``: the file with its stderr; ``now_s``: simulated."""
+    """A running external program: writes its input lines, waits until it is idle, and collects its output.
+
+    ``stdin`` and ``stdout`` are this process's ends of the pipes. ``log`` is the file with the program's stderr.
+    ``now_s`` is the current simulated time.
+    """
 
     def __init__(self, pid: int, stdin: int, stdout: int, log: str, now_s: float) -> None:
         self._pid, self._stdin, self._stdout, self._log = pid, stdin, stdout, log
@@ -73,25 +81,25 @@ class Running:
         self._both = select.poll()
         self._both.register(stdout, select.POLLIN)
         self._both.register(stdin, select.POLLOUT)
-        self._part = b""
-        """Of a line without its end."""
+        self._partial_line = b""
+        """The last, incomplete line of output, whose newline has not arrived yet."""
         self._lines: list[bytes] = []
         self._last: list[bytes] = []
-        self._ended = self._restless = False
+        self._ended = self._busy_polling = False
         self.watched = AVAILABLE
-        """Whether the system shows when the program rests."""
+        """Whether the operating system lets this process detect that the program is idle."""
         self._zero_s = CLOCK() - now_s
-        """When the time of the simulation was 0, by the clock of this machine."""
+        """The reading of the real monotonic clock that corresponds to simulated time 0."""
         self._processes = [Threads(pid)]
-        self._given = 0
+        self._lines_written = 0
         self._turns: tuple[bytes, ...] | None = None
-        """Of its threads, when it was last seen at rest."""
+        """The scheduler statistics of the program's threads when it was last seen idle."""
         self._ticks = 0
 
     def give(self, line: bytes) -> Heard:
-        """Let it read a line."""
-        self._given += 1
-        if self._given % PROCESSES_EVERY == 1 and self.watched:
+        """Write one line to the program, wait until it is idle, and return its output."""
+        self._lines_written += 1
+        if self._lines_written % PROCESSES_EVERY == 1 and self.watched:
             known = [process.pid for process in self._processes]
             self._processes += [Threads(pid) for pid in descendants(self._pid) if pid not in known]
         view = memoryview(line)
@@ -100,14 +108,14 @@ class Running:
                 view = view[os.write(self._stdin, view) :]
             except BlockingIOError:
                 if not self._both.poll(DEAF_S_MAX * 1000):
-                    return self._heard(wrong=f"has not read its input for {DEAF_S_MAX:.0f} s")
+                    return self._take_output(wrong=f"has not read its input for {DEAF_S_MAX:.0f} s")
                 self._read()
             except OSError:
-                break  # it has closed its input, and probably ended
+                break  # the program has closed its stdin, and has probably exited
         return self.settle()
 
     def wait(self, now_s: float) -> Heard:
-        """Let its clock come as far as that of the simulation."""
+        """Sleep until the real clock has caught up with the simulated time ``now_s``, then return the output."""
         ahead_s = self._zero_s + now_s - CLOCK()
         if ahead_s > 0:
             _sleep(ahead_s)
@@ -116,47 +124,47 @@ class Running:
         return self.settle()
 
     def settle(self) -> Heard:
-        """Wait until it rests; then what it has printed."""
+        """Wait until the program is idle, has exited or has exceeded a limit, and return its output."""
         began = progress = CLOCK()
         worked = -1.0
-        looks = 0
+        polls = 0
         while True:
             read = self._read()
             if self._ended:
-                return self._heard(ended=True)
-            rests, wakes_s, turns, ticks = self._look()
+                return self._take_output(ended=True)
+            idle, wakes_s, turns, ticks = self._inspect()
             unread = self._unread()
             same = len(turns) < 2 or turns == self._turns
             if not same:
                 self._ticks = ticks
-            if rests and (not unread or wakes_s < NEVER) and same and (not ticks or ticks - self._ticks >= TICKS):
+            if idle and (not unread or wakes_s < NEVER) and same and (not ticks or ticks - self._ticks >= TICKS):
                 if not self._read():
-                    return self._heard(wakes_s)
+                    return self._take_output(wakes_s)
                 continue
-            self._turns = turns if rests else None
-            looks += 1
+            self._turns = turns if idle else None
+            polls += 1
             took = CLOCK() - began
             if took > RESTLESS_S:
-                worked = self._worked_s() if worked < 0 else worked
-                if read or not rests or not unread:
+                worked = self._cpu_s() if worked < 0 else worked
+                if read or not idle or not unread:
                     progress = CLOCK()
-                if wrong := self._wrong(
-                    CLOCK() - progress, self._worked_s() - worked if took > 1.0 and unread else 0.0
+                if problem := self._exceeded_limit(
+                    CLOCK() - progress, self._cpu_s() - worked if took > 1.0 and unread else 0.0
                 ):
-                    return self._heard(wrong=wrong)
-                if not rests and not unread and not read and self._goes_on(took, worked):
-                    return self._heard(CLOCK() + RESTLESS_S)
-            _sleep(min(PAUSES_S[0] * 2 ** (looks // 2), PAUSES_S[1]))
+                    return self._take_output(wrong=problem)
+                if not idle and not unread and not read and self._is_busy_polling(took, worked):
+                    return self._take_output(CLOCK() + RESTLESS_S)
+            _sleep(min(PAUSES_S[0] * 2 ** (polls // 2), PAUSES_S[1]))
 
     def last(self) -> list[str]:
-        """The end of stdout, then that of stderr."""
+        """Return the last lines of stdout and then of stderr, for a failure report."""
         self._read()
-        printed = [*self._last, *self._lines, *([self._part] if self._part else [])][-LAST_LINES:]
+        printed = [*self._last, *self._lines, *([self._partial_line] if self._partial_line else [])][-LAST_LINES:]
         with open(self._log, "rb") as log:
             log.seek(max(0, os.path.getsize(self._log) - LAST_BYTES))
             errors = log.read().splitlines()[-LAST_LINES:]
-        told = [("stdout", line) for line in printed] + [("stderr", line) for line in errors]
-        return [f"{where}: {line.decode(errors='replace').rstrip()[:500]}" for where, line in told]
+        tagged = [("stdout", line) for line in printed] + [("stderr", line) for line in errors]
+        return [f"{stream}: {line.decode(errors='replace').rstrip()[:500]}" for stream, line in tagged]
 
     def close(self) -> None:
         """Close the pipes."""
@@ -167,33 +175,33 @@ class Running:
 
     # the process
 
-    def _heard(self, wakes_s: float = NEVER, wrong: str = "", ended: bool = False) -> Heard:
+    def _take_output(self, wakes_s: float = NEVER, wrong: str = "", ended: bool = False) -> Heard:
         lines, self._lines = self._lines, []
         self._last = [*self._last, *lines][-LAST_LINES:]
         return Heard(lines, max(0.0, wakes_s - CLOCK()), wrong, ended)
 
-    def _wrong(self, waited_s: float, worked_s: float) -> str:
-        """Why the program must be ended, after it has waited or worked for this time; empty if it need not."""
+    def _exceeded_limit(self, waited_s: float, worked_s: float) -> str:
+        """Return which limit the program has exceeded, given its blocked time and CPU time; empty if none."""
         if waited_s > DEAF_S_MAX:
             return f"has not read its input for {DEAF_S_MAX:.0f} s"
         if worked_s > WORK_S_MAX:
             return f"has worked for more than {WORK_S_MAX:.0f} s without reading its next line"
-        if sum(map(len, self._lines)) + len(self._part) > PRINTED_BYTES_MAX:
+        if sum(map(len, self._lines)) + len(self._partial_line) > PRINTED_BYTES_MAX:
             return f"has printed more than {PRINTED_BYTES_MAX >> 20} MiB after one line"
         if worked_s and os.path.getsize(self._log) > LOG_BYTES_MAX:
             return f"has written more than {LOG_BYTES_MAX >> 20} MiB to stderr"
         return ""
 
-    def _goes_on(self, took_s: float, worked: float) -> bool:
-        """Whether the program polls for input all the time, and so never rests."""
-        if not self._restless and took_s > WORKS_S:
-            self._restless = self._worked_s() - worked > WORKS_S
-        return self._restless
+    def _is_busy_polling(self, took_s: float, worked: float) -> bool:
+        """Return whether the program busy-polls for input, and so never becomes idle."""
+        if not self._busy_polling and took_s > WORKS_S:
+            self._busy_polling = self._cpu_s() - worked > WORKS_S
+        return self._busy_polling
 
     def _read(self) -> bool:
-        """Take what it has printed; false when there is nothing."""
-        found = 0
-        while not self._ended and found < PRINTED_BYTES_MAX:
+        """Read all available output into the line buffer. Return whether there was any."""
+        size = 0
+        while not self._ended and size < PRINTED_BYTES_MAX:
             try:
                 data = os.read(self._stdout, 1 << 16)
             except BlockingIOError:
@@ -201,13 +209,13 @@ class Running:
             if not data:
                 self._ended = True
                 break
-            found += len(data)
-            *lines, self._part = (self._part + data).split(b"\n")
+            size += len(data)
+            *lines, self._partial_line = (self._partial_line + data).split(b"\n")
             self._lines += lines
-        return found > 0
+        return size > 0
 
     def _unread(self) -> int:
-        """Bytes that it could read."""
+        """Return the number of bytes in the stdin pipe that the program has not read yet."""
         if not AVAILABLE:
             return 0
         import fcntl
@@ -216,7 +224,7 @@ class Running:
         size = fcntl.ioctl(self._stdin, termios.FIONREAD, b"\0\0\0\0")
         return int.from_bytes(size, sys.byteorder)
 
-    def _look(self) -> Look:
+    def _inspect(self) -> Look:
         if self.watched:
             try:
                 return self._threads()
@@ -241,7 +249,7 @@ class Running:
             ticks += look.ticks
         return Look(True, wakes_s, tuple(turns), ticks)
 
-    def _worked_s(self) -> float:
-        """Processor time of the program."""
+    def _cpu_s(self) -> float:
+        """Return the program's CPU time in seconds, or the real clock if CPU time is not available."""
         worked_s = processor_s(self._pid)
         return CLOCK() if worked_s is None else worked_s

@@ -1,6 +1,7 @@
-"""The services that programs find beside the other nodes: small stores with different promises.
+"""Maelstrom's built-in services: three key-value stores with different consistency models, and a timestamp oracle.
 
-Each is a protocol class, so their messages are in diagrams and figures like all others. Faults do not strike them.
+Each service is a protocol class, so its messages appear in diagrams and statistics like any others. Faults are never
+injected into services.
 """
 
 from __future__ import annotations
@@ -10,40 +11,44 @@ from bisect import bisect_right
 from typing import Any, Final
 
 STATES_KEPT: Final = 32
-"""How far ``seq-kv`` may be behind."""
+"""Number of recent states of ``seq-kv`` that a read may see. This bounds how stale a read can be."""
 
 MERGE_S: Final = 0.5
-"""How long the copies of ``lww-kv`` may go without each other's writes."""
+"""Seconds between merges of the replicas of ``lww-kv``. Until a merge, a replica lacks the other's writes."""
 
 COPIES: Final = 2
 
 
 class Service:
-    """Answers requests with what :meth:`answer` returns, or with an error: (code, text)."""
+    """Base class of the built-in services. It replies to each request with the result of :meth:`answer`.
+
+    That result is the body of the reply, or an error as a tuple (code, text).
+    """
 
     def __init__(self, me: Any) -> None:
         self.me = me
 
     def on_message(self, sender: str, message: Any) -> None:
-        body = json.loads(message) if isinstance(message, str) else message  # a number of more than 64 bits
+        # a JSON string if an integer exceeds 64 bits
+        body = json.loads(message) if isinstance(message, str) else message
         try:
-            found = self.answer(sender, body)
+            reply = self.answer(sender, body)
         except KeyError as missing:
-            found = 12, f"the field {missing} is missing"
-        if isinstance(found, tuple):
-            found = {"type": "error", "code": found[0], "text": found[1]}
-        found["in_reply_to"] = body.get("msg_id")
+            reply = 12, f"the field {missing} is missing"
+        if isinstance(reply, tuple):
+            reply = {"type": "error", "code": reply[0], "text": reply[1]}
+        reply["in_reply_to"] = body.get("msg_id")
         try:
-            self.me.send(sender, found)
+            self.me.send(sender, reply)
         except ValueError:
-            self.me.send(sender, json.dumps(found))
+            self.me.send(sender, json.dumps(reply))
 
     def answer(self, sender: str, body: dict[str, Any]) -> Any:
         raise NotImplementedError
 
 
 class Store(Service):
-    """``read``, ``write`` and ``cas`` on keys. A subclass decides which state a request sees."""
+    """A key-value service with ``read``, ``write`` and ``cas``. Subclasses decide which state a request sees."""
 
     def answer(self, sender: str, body: dict[str, Any]) -> Any:
         kind = body["type"]
@@ -64,7 +69,7 @@ class Store(Service):
         return {"type": f"{kind}_ok"}
 
     def get(self, sender: str, key: str, body: dict[str, Any]) -> tuple[bool, Any]:
-        """Whether the key exists, and its value, as this request sees it."""
+        """Return whether the key exists, and its value, in the state that this request sees."""
         raise NotImplementedError
 
     def put(self, sender: str, key: str, value: Any) -> None:
@@ -72,12 +77,12 @@ class Store(Service):
 
 
 def same(a: Any, b: Any) -> bool:
-    """Whether two JSON values are equal; Python takes 1 for True."""
+    """Return whether two JSON values are equal. Unlike Python's ``==``, this distinguishes 1 from True."""
     return json.dumps(a, sort_keys=True) == json.dumps(b, sort_keys=True)
 
 
 class LinearizableStore(Store):
-    """``lin-kv``: one copy, so every request sees all before it."""
+    """A linearizable key-value store (``lin-kv``). It has a single copy, so every request sees all earlier writes."""
 
     def __init__(self, me: Any) -> None:
         super().__init__(me)
@@ -91,14 +96,17 @@ class LinearizableStore(Store):
 
 
 class SequentialStore(Store):
-    """``seq-kv``: a request that changes nothing may see an old state, but no client goes back in time."""
+    """A sequentially consistent key-value store (``seq-kv``).
+
+    A request that changes nothing may see a stale state, but never one older than its client has already seen.
+    """
 
     def __init__(self, me: Any) -> None:
         super().__init__(me)
         self.newest = 0
-        """The number of the latest state."""
+        """Version number of the latest state. Every write that changes a value increments it."""
         self.values: dict[str, list[tuple[int, Any]]] = {}
-        """Key -> (first state with this value, value), the oldest first."""
+        """Maps each key to its versions, oldest first, as (number of the first state with this value, value)."""
         self.seen: dict[str, int] = {}
 
     def get(self, sender: str, key: str, body: dict[str, Any]) -> tuple[bool, Any]:
@@ -122,7 +130,7 @@ class SequentialStore(Store):
     def put(self, sender: str, key: str, value: Any) -> None:
         versions = self.values.setdefault(key, [])
         if versions and same(self._at(key, self.seen[sender])[1], value):
-            return  # as it was in the state that the client has seen
+            return  # the write changes nothing in the state that this client saw
         self.newest += 1
         versions.append((self.newest, value))
         self.seen[sender] = self.newest
@@ -131,12 +139,15 @@ class SequentialStore(Store):
 
     def _at(self, key: str, state: int) -> tuple[bool, Any]:
         versions = self.values.get(key, [])
-        place = bisect_right(versions, state, key=lambda version: version[0])
-        return (True, versions[place - 1][1]) if place else (False, None)
+        index = bisect_right(versions, state, key=lambda version: version[0])
+        return (True, versions[index - 1][1]) if index else (False, None)
 
 
 class LastWriterStore(Store):
-    """``lww-kv``: copies that take requests at random and merge now and then; the later write wins."""
+    """An eventually consistent, last-write-wins key-value store (``lww-kv``).
+
+    Each request goes to a random replica, and the replicas are merged periodically.
+    """
 
     def __init__(self, me: Any) -> None:
         super().__init__(me)
@@ -162,7 +173,7 @@ class LastWriterStore(Store):
 
 
 class TimestampOracle(Service):
-    """``lin-tso``: numbers that grow with every request."""
+    """A timestamp oracle (``lin-tso``): each request gets a larger integer than the one before."""
 
     def __init__(self, me: Any) -> None:
         super().__init__(me)

@@ -1,10 +1,10 @@
-"""Runs a protocol class as a program that reads and prints lines of JSON, for other runners such as Maelstrom.
+"""Runs a protocol class as a program that reads and prints lines of JSON, for test harnesses such as Maelstrom.
 
     maelstrom test -w echo --bin ./echo.sh      with   exec gostore node --stdio my.py:Echo
 
-A client's message is a request: its type is the kind, its fields are one dictionary. What the class replies becomes the
-fields of the answer. Messages between nodes are the objects that the class sends; a value that JSON would change, such
-as a tuple, travels packed.
+A message from a client is a request: its type is the request's kind, and its other fields are passed as one dictionary.
+The class's reply becomes the fields of the response. Messages between nodes are the objects that the class sends. A
+value that JSON would alter, such as a tuple, is serialized into the single field ``packed``.
 """
 
 from __future__ import annotations
@@ -32,29 +32,31 @@ from gostore.protocol.values import pack, unpack
 from gostore.usercode.clocks import Clock
 
 EXIT_FAILED: Final = 65
-"""Exit status of a node whose class raised (EX_DATAERR of sysexits.h)."""
+"""Exit status of a node whose class raised an exception (EX_DATAERR of sysexits.h)."""
 
 LINE_BYTES_MAX: Final = 64 << 20
 
 ABORTED: Final = 14
-"""The code of ``request.fail(text)``, unless the text begins with another one, such as ``"22 it holds 3"``."""
+"""Default error code of ``request.fail(text)``. A text that starts with a number, such as ``"22 it holds 3"``, sets the
+code instead.
+"""
 
 PACKED: Final = "packed"
 
 
 def run(cls: type, data_dir: Path | None) -> int:
-    """Run a class as one node until its input ends; returns the exit status.
+    """Run a protocol class as one node until stdin is closed, and return the exit status.
 
-    ``data_dir``: where ``me.save`` keeps values, in a directory for each node; by default they end with the process.
-    Raises :class:`~gostore.core.errors.PolicyError` for a class that is no protocol.
+    ``me.save`` stores values in a subdirectory of ``data_dir`` for each node; if ``data_dir`` is None, they are deleted
+    when the process exits. Raises :class:`~gostore.core.errors.PolicyError` if the class is not a protocol.
     """
     program = prepare(cls)
-    place = Path(tempfile.mkdtemp(prefix="gostore-node-")) if data_dir is None else data_dir
+    directory = Path(tempfile.mkdtemp(prefix="gostore-node-")) if data_dir is None else data_dir
     try:
-        return asyncio.run(_serve(program, place))
+        return asyncio.run(_serve(program, directory))
     finally:
         if data_dir is None:
-            shutil.rmtree(place, ignore_errors=True)
+            shutil.rmtree(directory, ignore_errors=True)
 
 
 async def _serve(program: Runnable, place: Path) -> int:
@@ -80,21 +82,24 @@ async def _serve(program: Runnable, place: Path) -> int:
 
 
 class StdioNode:
-    """The node, and the wire of its driver (:class:`gostore.protocol.driver.Wire`)."""
+    """A protocol node that communicates through stdin and stdout.
+
+    It also serves as its driver's transport (:class:`gostore.protocol.driver.Wire`).
+    """
 
     def __init__(self, program: Runnable, place: Path) -> None:
         self.status = 0
         self.ended = asyncio.Event()
         self._program = program
-        self._place = place
+        self._data_dir = place
         self._env: Env
         self._driver: Driver | None = None
-        self._asked: dict[int, tuple[str, Any, str]] = {}
-        """Number of a request -> client, msg_id, kind."""
+        self._pending: dict[int, tuple[str, Any, str]] = {}
+        """Maps the number of each pending request to (client, msg_id, kind)."""
         self._numbers = 0
 
     async def take(self, message: dict[str, Any]) -> None:
-        """A line has come in."""
+        """Handle one message from stdin: first ``init``, then client requests and messages from other nodes."""
         sender, body = message["src"], message["body"]
         if self._driver is None:
             await self._begin(body)
@@ -104,7 +109,7 @@ class StdioNode:
         kind = str(body.get("type"))
         if is_client(sender):
             fields = {name: value for name, value in body.items() if name not in ("type", "msg_id")}
-            self._asked[number] = sender, body.get("msg_id"), kind
+            self._pending[number] = sender, body.get("msg_id"), kind
             self._driver.on_request(number, number, kind, (fields,) if fields else ())
         else:
             data = bytes.fromhex(body[PACKED]) if PACKED in body else pack(body)
@@ -112,12 +117,12 @@ class StdioNode:
 
     async def _begin(self, init: dict[str, Any]) -> None:
         name = init["node_id"]
-        self._env = env = real_env(name, self._place / name)
-        env.events.subscribe(self._tell)
-        begun_s = env.clock.wall_s()
+        self._env = env = real_env(name, self._data_dir / name)
+        env.events.subscribe(self._log_event)
+        started_s = env.clock.wall_s()
         self._driver = Driver(
             env, self._program, self, peers=tuple(node for node in init["node_ids"] if node != name),
-            life=await begin_life(env.disk), clock=Clock(lambda: env.clock.wall_s() - begun_s),
+            life=await begin_life(env.disk), clock=Clock(lambda: env.clock.wall_s() - started_s),
             names={*init["node_ids"], name, *SERVICES},
         )  # fmt: skip
         self._driver.start()
@@ -128,8 +133,8 @@ class StdioNode:
             await self._env.tasks.stop()
             self._env.disk.close()
 
-    def _tell(self, event: Event) -> None:
-        """What the class prints, and why it failed."""
+    def _log_event(self, event: Event) -> None:
+        """Write the class's printed output, and any exception that it raised, to stderr."""
         data = event.data
         if event.kind == "note":
             print(data["text"], file=sys.stderr, flush=True)
@@ -140,7 +145,7 @@ class StdioNode:
     def _print(self, to: str, body: dict[str, Any]) -> None:
         print(json.dumps({"src": self._env.name, "dest": to, "body": body}), flush=True)
 
-    # the driver's wire
+    # the transport interface that the driver calls
 
     faults = ()
 
@@ -150,7 +155,7 @@ class StdioNode:
         self._print(to, message if plain else {"type": label, PACKED: data.hex()})
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
-        client, msg_id, kind = self._asked.pop(request)
+        client, msg_id, kind = self._pending.pop(request)
         value = unpack(data)
         if ok:
             fields = value if isinstance(value, dict) else {} if value is None else {"value": value}
@@ -161,7 +166,7 @@ class StdioNode:
             self._print(client, {**error, "in_reply_to": msg_id})
 
     def fault(self, to: str) -> LinkFault:
-        return NO_FAULT  # whoever runs this program injects them
+        return NO_FAULT  # the external test harness injects the faults
 
     def delivered(self, data: bytes) -> Any:
         return unpack(data)
@@ -178,7 +183,7 @@ class StdioNode:
 
 
 def _as_json(value: Any) -> Any:
-    """What arrives if it travels as JSON."""
+    """Return the value after a round trip through JSON, or None if it cannot be encoded."""
     try:
         return json.loads(json.dumps(value))
     except (TypeError, ValueError):

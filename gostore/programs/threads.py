@@ -1,7 +1,7 @@
-"""Whether a process rests: all its threads wait, and only a message or a time-out can wake them. Needs Linux.
+"""Idle detection for a process on Linux: whether all its threads are blocked until a message or a timeout.
 
-In ``/proc/PID/task/TID``, ``wchan`` says whether a thread waits, ``schedstat`` changes when it has run, and ``syscall``
-names the system call in which it waits, with its arguments.
+It reads three files in ``/proc/PID/task/TID``. ``wchan`` shows whether a thread is blocked. ``schedstat`` changes
+whenever the thread has run. ``syscall`` gives the system call in which it is blocked, with the arguments.
 """
 
 from __future__ import annotations
@@ -25,32 +25,39 @@ _FUTEX: Final = 98 if _ARM else 202
 _NANOSLEEP: Final = 101 if _ARM else 35
 _CLOCK_NANOSLEEP: Final = 115 if _ARM else 230
 _MILLISECONDS: Final = {} if _ARM else {7: 2, 232: 3}
-"""poll and epoll_wait -> which argument is the time-out in milliseconds."""
+"""Maps the system call numbers of poll and epoll_wait to the index of their timeout argument (milliseconds)."""
 _EPOLL_PWAIT: Final = 22 if _ARM else 281
 _TIMESPEC: Final = {73: 2, 72: 4, 441: 3} if _ARM else {271: 2, 23: 4, 270: 4, 441: 3}
-"""ppoll, select, pselect6 and epoll_pwait2 -> which argument points to the time-out."""
+"""Maps the numbers of ppoll, select, pselect6 and epoll_pwait2 to the index of their pointer to the timeout."""
 
 _FUTEX_WAIT_BITSET: Final = 9
 _FUTEX_COMMAND: Final = 0x7F
 _FUTEX_CLOCK_REALTIME: Final = 256
 
 TIMER_S_MAX: Final = 30.0
-"""A wait that may last longer is no timer of the program; the runtime of Go wakes once a minute, for example."""
+"""A timeout longer than this many seconds is not treated as one of the program's timers. For example, the Go runtime
+wakes once per minute.
+"""
 
 
 HIDDEN_AFTER: Final = 100
-"""Looks that find a thread running, before its system call is read as well."""
+"""After this many consecutive checks in which ``wchan`` shows a running thread, ``syscall`` is read to confirm it."""
 
 
 STEAL_S: Final = 0.000_01
-"""In the runtime of Go, one thread looks after the others: it sleeps for 20 microseconds or more, and then finds work
-that no other thread does. A thread that sleeps for less is about to take work from another one."""
+"""A thread that calls nanosleep for less than this many seconds counts as busy.
+
+The Go runtime has a monitor thread that sleeps for 20 microseconds or more and then looks for work that no other thread
+is doing. A thread that sleeps for less is about to steal work from another thread.
+"""
 
 
 class Look(NamedTuple):
-    """``rests``: no thread runs. ``wakes_s``: when the first of them will wake by itself, on the clock of the machine.
+    """The result of inspecting the threads of a process once.
 
-    ``turns``: changes when a thread runs. ``ticks``: of a thread that looks after the others, see :data:`STEAL_S`.
+    ``rests`` is true if no thread is running. ``wakes_s`` is the time, on the real monotonic clock, at which the first
+    thread's timeout expires. ``turns`` holds scheduler statistics that change whenever a thread runs. ``ticks`` counts
+    how often the Go runtime's monitor thread has run; see :data:`STEAL_S`.
     """
 
     rests: bool
@@ -62,46 +69,51 @@ class Look(NamedTuple):
 NEVER: Final = math.inf
 BUSY: Final = Look(False, NEVER, ())
 CLOCK: Final[Callable[[], float]] = getattr(time.monotonic, "__wrapped__", time.monotonic)
-"""The clock of the machine, also while a simulation steps."""
+"""The real monotonic clock, which works even while a simulation has patched the ``time`` module."""
 
 
 _wall = getattr(time.time, "__wrapped__", time.time)
 
 
 class NotWatchable(Exception):
-    """The system does not show what a program's threads do.
+    """The operating system does not allow inspecting a program's threads, so idle detection is impossible.
 
-    Its user may run but not read the file, tracing is restricted (``kernel.yama.ptrace_scope``), or the system only
-    resembles Linux.
+    This happens if the user may execute the program's file but not read it, if tracing is restricted
+    (``kernel.yama.ptrace_scope``), or if the system only emulates Linux.
     """
 
 
 class Threads:
-    """Those of one process. Its files stay open, as they are read after every message."""
+    """Inspects the threads of one process through ``/proc`` to detect when all of them are blocked.
+
+    The files in ``/proc`` stay open, because they are read after every message.
+    """
 
     def __init__(self, pid: int) -> None:
         self.pid = pid
         self._files: dict[str, tuple[int, int]] = {}
         self._known: dict[str, tuple[bytes, float | None]] = {}
-        """Thread -> as of its latest turn: schedstat, and when it will wake by itself; None: it does not count."""
+        """Maps each thread id to its last ``schedstat`` and the time at which its timeout expires. The time is None for
+        a runtime's monitor thread, which is not waited for.
+        """
         self._busy = 0
 
     def look(self) -> Look | None:
-        """None: the process has ended. Raises :class:`NotWatchable`."""
+        """Inspect all threads, or return None if the process has exited. Raises :class:`NotWatchable`."""
         try:
-            if self._has_others():
+            if self._threads_changed():
                 self._open(os.listdir(f"/proc/{self.pid}/task"))
-            look = self._look()
-            # One of them may wait for a thread that it has begun meanwhile.
-            return BUSY if look.rests and self._has_others() else look
+            look = self._inspect()
+            # A blocked thread may be waiting for a new thread that it started during the inspection.
+            return BUSY if look.rests and self._threads_changed() else look
         except OSError:
             return None
 
-    def _has_others(self) -> bool:
-        """Whether a thread has begun or ended since the last look. Raises ``OSError`` if the process has ended."""
+    def _threads_changed(self) -> bool:
+        """Return whether the number of threads has changed. Raises ``OSError`` if the process has exited."""
         return os.stat(f"/proc/{self.pid}/task").st_nlink - 2 != len(self._files)
 
-    def _look(self) -> Look:
+    def _inspect(self) -> Look:
         wakes_s, ticks = NEVER, 0
         turns = []
         for name, (wchan, schedstat) in self._files.items():
@@ -116,7 +128,7 @@ class Threads:
                 self.close()
                 raise NotWatchable from None
             except (OSError, IndexError, ValueError):
-                self.close()  # the thread runs, or has ended
+                self.close()  # the thread is running, or has exited
                 return BUSY
             if known[1] is None:
                 ticks += int(turn.split()[2])
@@ -127,7 +139,7 @@ class Threads:
         return Look(True, wakes_s, tuple(turns), ticks)
 
     def _runs(self, name: str) -> bool:
-        """Some systems hide where a thread waits; then the system call has to tell."""
+        """Return whether a thread is really running. Some systems hide ``wchan``, so ``syscall`` is read as well."""
         self._busy += 1
         if self._busy < HIDDEN_AFTER:
             return True
@@ -135,24 +147,27 @@ class Threads:
             return file.read(20).startswith(b"running")
 
     def _waits(self, name: str) -> float | None:
-        """When the thread wakes by itself; None: it does not count. Raises ``ValueError`` if it works."""
+        """Return the time at which a blocked thread's timeout expires, or None for a runtime's monitor thread.
+
+        Raises ``ValueError`` if the thread is busy.
+        """
         with open(f"/proc/{self.pid}/task/{name}/syscall", "rb", buffering=0) as file:
             words = file.read(200).split()
         number, arguments = int(words[0]), [int(word, 16) for word in words[1:7]]
         if number == _NANOSLEEP:
             if self._seconds(arguments[0]) < STEAL_S:
                 raise ValueError("it looks for work")
-            return None  # programs sleep with clock_nanosleep
+            return None  # the runtime's monitor thread: programs themselves use clock_nanosleep
         if number == _READ and arguments[0] == 0:
             return NEVER
         if number == _FUTEX:
-            moment = arguments[1] & _FUTEX_COMMAND == _FUTEX_WAIT_BITSET
-            return self._wakes_s(arguments[3], moment, bool(arguments[1] & _FUTEX_CLOCK_REALTIME))
+            absolute = arguments[1] & _FUTEX_COMMAND == _FUTEX_WAIT_BITSET
+            return self._wakes_s(arguments[3], absolute, bool(arguments[1] & _FUTEX_CLOCK_REALTIME))
         if number == _CLOCK_NANOSLEEP:
             return self._wakes_s(arguments[2], bool(arguments[1]), arguments[0] == 0)
         if number in _MILLISECONDS or number == _EPOLL_PWAIT:
             left = arguments[_MILLISECONDS.get(number, 3)] & 0xFFFFFFFF
-            return NEVER if left >= 1 << 31 else _soon(left / 1000)
+            return NEVER if left >= 1 << 31 else _deadline(left / 1000)
         if number in _TIMESPEC:
             return self._wakes_s(arguments[_TIMESPEC[number]])
         if stat_of(f"{self.pid}/task/{name}")[0] != "S":
@@ -160,14 +175,18 @@ class Threads:
         return NEVER
 
     def _wakes_s(self, pointer: int, moment: bool = False, wall: bool = False) -> float:
-        """The time-out of a wait is in the memory of the process: a duration, or a moment on one of two clocks."""
+        """Read a system call's timeout from the process's memory and return the time at which it expires.
+
+        The timeout is a duration, or an absolute time if ``moment`` is true. ``wall`` selects the wall clock instead of
+        the monotonic clock.
+        """
         if not pointer:
             return NEVER
         left = self._seconds(pointer)
-        return _soon(left - (_wall() if wall else CLOCK()) if moment else left)
+        return _deadline(left - (_wall() if wall else CLOCK()) if moment else left)
 
     def _seconds(self, pointer: int) -> float:
-        """A time in the memory of the process; 0 if it cannot be read."""
+        """Read a ``timespec`` from the process's memory and return it in seconds, or 0 if it cannot be read."""
         try:
             with open(f"/proc/{self.pid}/mem", "rb", buffering=0) as memory:
                 memory.seek(pointer)
@@ -197,5 +216,5 @@ class Threads:
                 os.close(file)
 
 
-def _soon(left_s: float) -> float:
+def _deadline(left_s: float) -> float:
     return NEVER if left_s > TIMER_S_MAX else CLOCK() + left_s

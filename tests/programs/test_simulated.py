@@ -131,7 +131,7 @@ def test_a_wrong_line_is_shown_and_the_node_goes_on() -> None:
         for _ in range(4):
             cluster.ask_sync("n1", "echo", {"echo": 1})
         (note,) = cluster.events.of_kind("note")
-        assert note.data["text"].startswith("wrong line: expected one JSON object a line")
+        assert note.data["text"].startswith("wrong line: expected one JSON object per line")
         assert note.data["text"].endswith(": debugging")
 
 
