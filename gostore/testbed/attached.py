@@ -1,7 +1,8 @@
-"""A cluster that was started elsewhere, with the same interface as any other: live view, events, faults, waiting.
+"""The testbed interface (live view, events, faults, waiting) for a cluster that another program started.
 
-Its nodes are independent processes (``gostore node``, ``gostore up``), possibly on several hosts. This class can
-therefore not start or end them; what it knows comes from the nodes themselves. ``gs.connect(...).cluster`` creates it.
+The nodes are independent processes (``gostore node``, ``gostore up``), possibly on several hosts. This module therefore
+cannot start or stop them, and gets all its information from the nodes themselves. ``gs.connect(...).cluster`` creates
+such a testbed.
 """
 
 from __future__ import annotations
@@ -27,22 +28,22 @@ _GONE: Final = ("offline", "left")
 
 
 class AttachedFaults(TransportFaults):
-    """Injects network faults.
+    """Injects network faults into a cluster that another program started.
 
-    Faults of processes and disks are not available, because the nodes belong to another program.
+    Process and disk faults are not available, because this program does not own the nodes.
     """
 
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
         await tell_links(self._connected(), changed, self._answers, all_tried=True)
 
     def _why_not(self, kind: str) -> str:
-        return "this cluster was only connected to; do it where its process runs"
+        return "this program is only connected to the cluster; do it on the machine where the node runs"
 
 
 class AttachedCluster(Testbed):
-    """A cluster that was started elsewhere.
+    """A testbed that is connected to a running cluster that another program started.
 
-    ``start`` connects to it; ``stop`` disconnects, and the nodes keep running.
+    ``start`` connects to the cluster. ``stop`` disconnects, and the nodes keep running.
     """
 
     world = "hosts"
@@ -55,17 +56,17 @@ class AttachedCluster(Testbed):
         self._begun_ms = connection.env.wall_ms()
         self._rest_ports: dict[str, int] = {}
         self._lives: dict[str, int] = {}
-        """Node -> the incarnation whose events are collected, or are about to be."""
+        """Maps each node to the incarnation whose events are being collected, or are about to be."""
         self._away: dict[str, None] = {}
-        """Members that were declared offline since."""
+        """Members that were reported as offline or as having left, and have not returned yet."""
         self._asked_about: dict[str, None] = {}
-        """New members, whose addresses are being requested from the node that reported them."""
+        """New members whose addresses are being requested from the node that reported them."""
         self._record_faults(connection.env, lambda: asyncio.get_running_loop().time(), "client")
         self.faults = AttachedFaults(self, lambda name: self.life_of(name).answers)
         connection.endpoint.register(JournalReceiver(self.events.deliver))
 
     async def start(self) -> AttachedCluster:
-        """Learn who the members are and start to collect their events. Nodes that are down are skipped."""
+        """Fetch the list of members and start collecting their events. Nodes that are down are skipped."""
         if not self._running:
             await self._boot()
             self._running = True
@@ -83,7 +84,7 @@ class AttachedCluster(Testbed):
         self._take_members(status)
 
     async def _shut_down(self) -> None:
-        """Heal all links, as no client could do so later. The cluster continues."""
+        """Disconnect, after healing all link faults, which no client could do later. The nodes keep running."""
         connection = self._connection
         if connection is None:
             return
@@ -99,7 +100,7 @@ class AttachedCluster(Testbed):
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         raise NotSupported("start the node on its own machine: gostore node --join HOST:PORT")
 
-    # members join and leave without this program
+    # membership changes, which happen independently of this program
 
     def _learn(self, name: str, status: dict[str, Any]) -> None:
         super()._learn(name, status)
@@ -136,7 +137,7 @@ class AttachedCluster(Testbed):
             self._connection.env.tasks.start(self._meet(member, event.node), name=f"meet {member}")
 
     def _note_return(self, member: str) -> None:
-        """A member that comes back may have a new process, which sends its events to nobody yet."""
+        """Resubscribe to a member that is back online: it may be a new process, which has no subscriptions yet."""
         if self._opinions.state_of(member) in _GONE:
             self._away[member] = None
         elif member in self._away:
@@ -148,14 +149,14 @@ class AttachedCluster(Testbed):
             self._connection.env.tasks.start(self._follow(name), name=f"follow {name}")
 
     async def _look(self) -> dict[str, Any]:
-        """Also ask members that are offline because this program has cut them off: they run all the same."""
-        cut = {name for link in self.faults.links() for name in link}
-        asked = [name for name in self._away if name in cut or name in self._cut_off]
-        self._cut_off = list(good_ones(await self._ask_nodes(asked, "status", STATUS_TIMEOUT_S)))
+        """Take a status snapshot. Also query members that count as offline only because of an injected partition."""
+        on_faulty_links = {name for link in self.faults.links() for name in link}
+        to_query = [name for name in self._away if name in on_faulty_links or name in self._cut_off]
+        self._cut_off = list(good_ones(await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)))
         return await super()._look()
 
     async def _meet(self, member: str, teller: str) -> None:
-        """A node that was unknown here has joined."""
+        """Learn the address of a newly joined ``member`` by requesting the status of the node that reported it."""
         try:
             self._learn(teller, await self.call(teller, "admin", "status"))
         except GoStoreError:
@@ -164,10 +165,10 @@ class AttachedCluster(Testbed):
             self._asked_about.pop(member, None)
 
     def statuses(self) -> dict[str, dict[str, Any]]:
-        """Name -> the latest status that the node reported."""
+        """Return the latest status that each node has reported, by node name."""
         return dict(self._statuses)
 
-    # what a testbed asks
+    # methods that the base class requires
 
     def life_of(self, name: str) -> Life:
         return Life.STOPPED if self._opinions.state_of(name) in _GONE else Life.RUNNING

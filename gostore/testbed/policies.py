@@ -1,4 +1,4 @@
-"""The user's classes for slots of the store: each is checked before anything is started."""
+"""Validates the user-defined classes for the store's policy slots before any node is started."""
 
 from __future__ import annotations
 
@@ -15,18 +15,20 @@ SLOT_OWNERS = {
     "replication": "gostore.services.db.raft",
     "service": "gostore.services.user.declare",
 }
-"""Slot -> the module that declares it; by name, as a client loads no node before it needs one."""
+"""Maps each policy slot to the module that declares it. The modules are given by name so that a client imports node
+code only when it needs to.
+"""
 
 
 def checked_policies(policies: Mapping[str, type]) -> dict[str, Any]:
-    """Slot -> class, as they travel in a node's configuration. Raises as :func:`checked_policy`."""
+    """Validate each slot's class and serialize it for a node's configuration. Raises like :func:`checked_policy`."""
     return {slot: checked_policy(slot, policy).to_wire() for slot, policy in policies.items()}
 
 
 def checked_policy(slot: str, cls: type) -> PolicySource:
-    """The source of the class, which compiles and passes the conformance check of the slot.
+    """Return the source of a policy class, after checking that it compiles and conforms to the slot.
 
-    Raises :class:`PolicyError` that names the line at fault.
+    Raises a :class:`PolicyError` that names the faulty line.
     """
     if slot.startswith("service:"):
         slot = "service"

@@ -1,4 +1,4 @@
-"""A cluster whose nodes run a class of the user instead of the store: requests, deliveries, failures and figures."""
+"""Clusters that run a user-defined protocol instead of the store: requests, deliveries, failures and statistics."""
 
 from __future__ import annotations
 
@@ -25,26 +25,27 @@ from gostore.usercode.failures import line_below, note_failure
 ASK_TIMEOUT_S: Final = 10.0
 
 DELIVERIES_KEPT_MAX: Final = 500_000
-"""The oldest are dropped beyond this, and checks of deliveries say that they do not know. Each takes about half a
-kilobyte; the journal keeps fewer events, of all kinds."""
+"""Maximum number of deliveries kept. Beyond it the oldest are dropped, and checks of deliveries become inconclusive.
+Each delivery takes about half a kilobyte. The journal's limit, for events of all kinds, is lower.
+"""
 
 PRINTED_MAX: Final = 200
-"""Texts of the nodes that are shown under the cell; all others are in the diagrams only."""
+"""Maximum number of the nodes' ``print`` outputs that are shown under the cell. Later ones appear only in diagrams."""
 
 MODEL: Final = "requests"
-"""The model of a protocol cluster's history: the meaning of its requests is not known yet."""
+"""Placeholder model name for a protocol cluster's history, whose requests have no known semantics yet."""
 
 _ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
-"""Values that cannot change, and need no copy."""
+"""Immutable types, whose values need not be copied for the history."""
 
 _log = logging.getLogger("gostore.protocol")
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """A value that a node delivered to the application. ``time_s``: since the start.
+    """A value that a node delivered to the application.
 
-    ``event``: the event that recorded it.
+    ``time_s`` is the time since the cluster started. ``event`` is the journal event that recorded the delivery.
     """
 
     node: str
@@ -54,7 +55,7 @@ class Delivery:
 
 
 class Deliveries(list[Delivery]):
-    """Those of all nodes, in the order of their arrival. ``forgotten``: how many older ones were dropped."""
+    """The deliveries of all nodes, in order of arrival. ``forgotten`` counts older ones that were dropped."""
 
     def __init__(self, kept: Iterable[Delivery], forgotten: int) -> None:
         super().__init__(kept)
@@ -63,9 +64,10 @@ class Deliveries(list[Delivery]):
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An exception in the user's class. ``line`` (0 if raised elsewhere) and ``text``: the source.
+    """An exception that the user's protocol class raised in a callback.
 
-    ``seed``: of the run.
+    ``line`` and ``text`` are the number and the source code of the failing line; ``line`` is 0 if the exception was
+    raised outside the user's code. ``seed`` is the seed of the run.
     """
 
     node: str
@@ -99,12 +101,12 @@ class ProtocolCluster(Cluster):
         """The requests of clients and their results."""
         self.history.run = self
         self.failures: list[Failure] = []
-        """Exceptions in the class, in the order of their arrival."""
-        # Apart from the journal, in which other events would displace them: checks need all.
+        """The exceptions that the protocol class raised, in order of arrival."""
+        # Kept outside the journal, where other events would evict them: checks need every delivery.
         self._delivered: deque[Delivery] = deque(maxlen=DELIVERIES_KEPT_MAX)
         self._delivered_total = 0
         self.printed = 0
-        """How many texts of the nodes were shown. Set it to :data:`PRINTED_MAX` to show none."""
+        """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._busy: dict[str, None] = {}
         self._seed: int | str | None = None
 
@@ -143,9 +145,9 @@ class ProtocolCluster(Cluster):
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
         why = self._trouble()
-        well = not self.faults.active and all(self.life_of(name) is Life.RUNNING for name in self.nodes)
-        if not why and well and not self.events.of_kind("send", node=node):
-            why = "`return None` in on_request is no answer; request.reply() answers with None"
+        healthy = not self.faults.active and all(self.life_of(name) is Life.RUNNING for name in self.nodes)
+        if not why and healthy and not self.events.of_kind("send", node=node):
+            why = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
         return Timeout("\n".join(filter(None, (f"{node} has not answered {kind} after {timeout_s:g} s", why))))
 
     def _client_at(self, node: str) -> str:
@@ -157,9 +159,9 @@ class ProtocolCluster(Cluster):
 
     @abstractmethod
     async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
-        """The reply. ``operation``: its number in the history."""
+        """Send a request to a node and return the reply. ``operation`` is the request's id in the history."""
 
-    # what the nodes did
+    # results of the run
 
     @property
     def deliveries(self) -> Deliveries:
@@ -168,41 +170,45 @@ class ProtocolCluster(Cluster):
         return Deliveries(kept, self._delivered_total - len(kept))
 
     def delivered(self, node: str) -> list[Any]:
-        """The values that one node has delivered, in order."""
+        """Return the values that one node has delivered, in order."""
         return [delivery.value for delivery in self.deliveries if delivery.node == node]
 
     async def totals(self) -> dict[str, Any]:
-        """The figures of :meth:`statistics`, added up over all nodes."""
+        """Return the counters of :meth:`statistics`, summed over all nodes."""
         return added_up((await self.statistics()).values())
 
     totals_sync = sync_twin(totals)
 
     async def attributes(self) -> dict[str, dict[str, str]]:
-        """The attributes of the user's object on every node, as short texts."""
+        """Return the attributes of the user's protocol object on every node, as short strings."""
         return attributes_in(good_ones(await self._ask_all("status", STATUS_TIMEOUT_S)))
 
     attributes_sync = sync_twin(attributes)
 
     @abstractmethod
     async def recording(self) -> Recording:
-        """What its nodes were given so far: messages, timers, requests, saved values, clocks and random numbers.
+        """Return a recording of the nodes' inputs: messages, timers, requests, saved values, clocks, random numbers.
 
-        ``recording.save("run.gsrec")`` writes a file; ``gs.replay("run.gsrec", Turn)`` repeats the run anywhere, and
-        ``gs.play`` and ``gs.explore`` go on from any moment of it. A cluster that has stopped still has its recording.
+        ``recording.save("run.gsrec")`` writes a file. ``gs.replay("run.gsrec", Turn)`` replays the run on any machine,
+        and ``gs.play`` and ``gs.explore`` can continue from any point in it. The recording is still available after the
+        cluster has stopped.
         """
 
     recording_sync = sync_twin(recording)
 
     def situations(self, check: Any = None) -> Any:
-        """What happened in this run, and what never did. ``check``: what the class promises, as for ``gs.check``."""
-        return load_view("situations_of", "situations")(self, check)
+        """Report which situations occurred in this run and which never did.
+
+        ``check`` is the property that the class must satisfy, as for ``gs.check``.
+        """
+        return picture("situations_of", "situations")(self, check)
 
     def apps(self) -> dict[str, Any]:
-        """The user's objects; only a simulation has them in this process."""
+        """Return the user's protocol objects, by node. Only a simulation supports this."""
         raise NotSupported("the objects are in the nodes' processes: use attributes(), or gs.simulate(...)")
 
     def always(self, function: Callable[[Mapping[str, Any]], object]) -> None:
-        """Check an invariant after every step; only a simulation has steps."""
+        """Check an invariant after every step. Only a simulation supports this."""
         raise NotSupported("real processes cannot be stopped after every step: use gs.simulate(...)")
 
     def _on_event(self, event: Event) -> None:
@@ -215,7 +221,7 @@ class ProtocolCluster(Cluster):
             self.printed += 1
             print(f"{event.node} {event.time_s:.3f} s: {event.data['text']}")
             if self.printed == PRINTED_MAX:
-                print(f"What the nodes print from now on is only in the diagrams: {PRINTED_MAX} texts were shown.")
+                print(f"Further output of the nodes appears only in the diagrams: {PRINTED_MAX} texts were shown.")
         if event.kind == "node_failed":
             data = event.data
             failure = Failure(
@@ -236,7 +242,8 @@ class ProtocolCluster(Cluster):
         """Stop all nodes. Calling it again has no effect."""
         if self._running:
             for name in self.nodes:
-                if self.life_of(name) is Life.CRASHED and not self._failure_of(name):  # its process could say nothing
+                # its process died without a report
+                if self.life_of(name) is Life.CRASHED and not self._failure_of(name):
                     note_failure(f"{name} {self.why_ended(name)}")
         await super().stop()
 
@@ -244,10 +251,10 @@ class ProtocolCluster(Cluster):
         return str(self.failures[0]) if self.failures else ""
 
     def _failure_of(self, node: str) -> str:
-        """Why a node ended, when it was by an exception."""
+        """Describe the latest exception that a node raised, or return an empty string if it raised none."""
         return next((str(failure) for failure in reversed(self.failures) if failure.node == node), "")
 
-    # pictures
+    # snapshots
 
     def _not_ready(self, statuses: Statuses) -> Missing:
         return silent(statuses)
@@ -281,7 +288,7 @@ class ProtocolCluster(Cluster):
 
     def _describe(self, name: str, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
         life, status = self.life_of(name), self._statuses.get(name, {})
-        figures = status.get("figures", {})
+        counters = status.get("figures", {})
         return {
             "name": name,
             "state": "online" if life.alive else "offline",
@@ -293,39 +300,39 @@ class ProtocolCluster(Cluster):
             "protocol": status.get("protocol", self.protocol),
             "attributes": status.get("attributes", []),
             "delivered": status.get("delivered", []),
-            "counters": {key: figures[key] for key in ("sent", "received", "saves", "delivered") if key in figures},
+            "counters": {key: counters[key] for key in ("sent", "received", "saves", "delivered") if key in counters},
         }
 
 
 def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, str]]:
-    """Node -> attributes, of the statuses that nodes have reported."""
+    """Extract the attributes of each node's protocol object from the statuses that the nodes reported."""
     return {name: dict(status["attributes"]) for name, status in statuses.items() if "attributes" in status}
 
 
 def _copied(value: Any) -> Any:
-    """A copy for the history, as the client may change its arguments and results."""
+    """Copy a value for the history, because the client may later modify its arguments and results."""
     if type(value) in _ATOMS:
         return value
     if type(value) is list and _ATOMS.issuperset(map(type, value)):
         return value.copy()
     try:
         return copy.deepcopy(value)
-    except Exception:  # it cannot be sent either, and is refused with a reason
+    except Exception:  # such a value cannot be serialized either, so the request will be rejected with a reason
         return value
 
 
 def messages_of(statuses: Any) -> list[dict[str, Any]]:
-    """What nodes sent, by type, over all of them; the most frequent first."""
+    """Return the message counts of each message type, summed over all nodes, most frequent type first."""
     totals = added_up(status.get("figures", {}) for status in statuses)["messages"]
     rows = [{"type": label, **row} for label, row in totals.items()]
     return sorted(rows, key=lambda row: (-row["sent"], row["type"]))
 
 
 def added_up(figures: Any) -> dict[str, Any]:
-    """Nested figures of several nodes, added number by number."""
+    """Sum the nested statistics dictionaries of several nodes, counter by counter."""
     total: dict[str, Any] = {"messages": {}, "requests": {}}
-    for one in figures:
-        _add(total, one)
+    for node_statistics in figures:
+        _add(total, node_statistics)
     return total
 
 
@@ -338,9 +345,9 @@ def _add(total: dict[str, Any], more: Mapping[str, Any]) -> None:
 
 
 def reply_of(node: str, kind: str, ok: bool, value: Any) -> Any:
-    """What the client gets. Raises :class:`RequestFailed` for a refusal.
+    """Return the value of a node's reply, or raise :class:`RequestFailed` if the node rejected the request.
 
-    A program in another language refuses with a code, which says whether the request surely had no effect.
+    An external program rejects a request with an error code, which tells whether the request certainly had no effect.
     """
     if ok:
         return value

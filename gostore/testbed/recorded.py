@@ -1,4 +1,4 @@
-"""Makes a recording of a protocol cluster: the notes of its nodes, and what only the testbed knows of the run."""
+"""Builds the recording of a protocol cluster from its nodes' input logs and the testbed's own data about the run."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from gostore.testbed.protocols import ProtocolCluster
 
 HAPPENED: Final = ("fault", "altered", "drop")
-"""Kinds of events that do not follow from what the nodes were given."""
+"""Kinds of external events, which a recording must store because they cannot be derived from the nodes' inputs."""
 
 NO_NOTES: Final = "it has left no notes: its release takes none, or its disk was full"
 
@@ -31,10 +31,14 @@ def recording_of(
     sources: Mapping[str, PolicySource],
     attributes: Mapping[str, Mapping[str, str]],
 ) -> Recording:
-    """``notes``: up to ``until_s`` at least. ``sources``: the class of each node, also of those that were removed."""
+    """Build a recording of the cluster's run up to the time ``until_s``.
+
+    ``notes`` are the nodes' input logs, which must reach at least that time. ``sources`` gives the class of each node,
+    including nodes that were removed.
+    """
     notes = tuple(notes)
-    noted = {file.node for file in notes}
-    names = tuple(dict.fromkeys([*cluster.nodes, *sorted(noted)]))
+    logged_nodes = {file.node for file in notes}
+    names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
     ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.life_of(name) in _ENDED}
     happened = [
         Happened(event.time_s, event.node, event.kind, _plain({**event.data, **_cause(event)}))
@@ -44,10 +48,10 @@ def recording_of(
     return Recording(
         cluster.protocol, cluster.channels, names,
         {name: (sources[name].name, sources[name].source) for name in names if name in sources}, until_s,
-        tuple(_asked(operation, until_s) for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s),
+        tuple(_request(operation, until_s) for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s),
         tuple(sorted(happened, key=lambda one: one.time_s)), ended,
-        dict.fromkeys([name for name in names if name not in noted], NO_NOTES),
-        {name: dict(held) for name, held in attributes.items()},
+        dict.fromkeys([name for name in names if name not in logged_nodes], NO_NOTES),
+        {name: dict(values) for name, values in attributes.items()},
         {"gostore": vars(sys.modules["gostore"])["__version__"], "python": sys.version.split()[0]}, notes,
     )  # fmt: skip
 
@@ -55,7 +59,7 @@ def recording_of(
 _ENDED: Final = (Life.STOPPED, Life.KILLED, Life.CRASHED)
 
 
-def _asked(operation: Operation, until_s: float) -> Asked:
+def _request(operation: Operation, until_s: float) -> Asked:
     argument = operation.argument
     known = operation.returned_s is not None and operation.returned_s <= until_s
     return Asked(
@@ -73,7 +77,7 @@ def _cause(event: Event) -> dict[str, Any]:
 def _packed(value: Any) -> bytes:
     try:
         return pack(value)
-    except (TypeError, ValueError):  # the request was refused for it
+    except (TypeError, ValueError):  # the request was rejected because this value cannot be serialized
         return pack(short(value))
 
 

@@ -1,7 +1,7 @@
-"""A cluster of full nodes, with membership, database and files. Notebooks, views, labs and checks use this interface.
+"""The interface to a cluster that runs the full store, with membership, database and file system.
 
-``fs`` and ``db`` are handles to the services. Everything else is requested from the ``admin`` service of the nodes,
-which is the same on real and on simulated clusters.
+``fs`` and ``db`` are handles to those services. Everything else is requested from the nodes' ``admin`` service, which
+is the same in real and simulated clusters.
 """
 
 from __future__ import annotations
@@ -29,16 +29,18 @@ from gostore.usercode.live import policy_source
 SETTLED_TIMEOUT_S: Final = 120.0
 
 STATES: Final = ("joining", "connecting", "online", "disconnecting", "offline", "leaving", "left")
-"""What members think of a node (``gostore.cluster.members.NodeState``, which a client does not load)."""
+"""The membership states of a node. They repeat :class:`gostore.cluster.members.NodeState`, which a client does not
+import.
+"""
 
 
 class Testbed(Cluster):
     """A running cluster of the full store, real or simulated.
 
-    ``fs``: its files (:class:`~gostore.client.files.FsHandle`). ``db``: its objects
-    (:class:`~gostore.client.objects.DbHandle`). ``nodes``: name -> :class:`~gostore.client.nodes.NodeHandle`.
-    ``faults``: injects faults (:class:`~gostore.faults.Faults`). ``events``: the journal of everything that happened
-    (:class:`~gostore.trace.journal.Journal`).
+    ``fs`` accesses its files (:class:`~gostore.client.files.FsHandle`) and ``db`` its objects
+    (:class:`~gostore.client.objects.DbHandle`). ``nodes`` maps each name to a
+    :class:`~gostore.client.nodes.NodeHandle`. ``faults`` injects faults (:class:`~gostore.faults.Faults`). ``events``
+    is the journal of everything that happened (:class:`~gostore.trace.journal.Journal`).
     """
 
     def __init__(self, name: str, runner: Runner) -> None:
@@ -47,15 +49,18 @@ class Testbed(Cluster):
         self.db = DbHandle(runner, self._connected)
         self._opinions = Opinions()
         self._policy_failures: dict[str, tuple[str, str]] = {}
-        """Node -> (policy, error), until another policy is installed there."""
+        """Maps each node whose policy raised an exception to (policy, error), until another policy is installed there.
+        """
         self._groups: dict[str, dict[str, Any]] = {}
         self._groups_fresh: list[str] = []
-        """The latest groups that the nodes reported, and which nodes answered last time."""
+        """The nodes that responded to the last request for their Raft groups. ``_groups`` holds each node's latest
+        report.
+        """
         self._arcs: tuple[Any, list[Any]] = (None, [])
         self._cut_off: Sequence[str] = ()
-        """Nodes that the others have declared offline, and that answer this program."""
+        """Nodes that the others have declared offline, but that still respond to this program."""
 
-    # what the nodes tell
+    # reports from the nodes
 
     def _learn(self, name: str, status: dict[str, Any]) -> None:
         self._statuses[name] = status
@@ -71,14 +76,14 @@ class Testbed(Cluster):
             self._policy_failures.pop(event.node, None)
 
     def state_of(self, name: str) -> str:
-        """State of a node: ``killed`` or ``paused`` if the testbed knows it, otherwise ``online``, ``offline``, ..."""
+        """Return a node's state: ``killed`` or ``paused`` if the testbed knows so, else ``online``, ``offline``, ..."""
         life = self.life_of(name)
         if life.answers:
             return self._opinions.state_of(name)
         return str(life)
 
     def _trouble(self) -> str:
-        """The policy whose exceptions block progress; empty if there is none."""
+        """Describe the policy exception that blocks progress, or return an empty string if there is none."""
         failing = [name for name in self.nodes if name in self._policy_failures and self.life_of(name).answers]
         return f"a policy fails at {', '.join(failing)}: {self._policy_failures[failing[0]][1]}" if failing else ""
 
@@ -89,7 +94,7 @@ class Testbed(Cluster):
         await self._forget_node(name)
 
     async def _forget_node(self, name: str) -> None:
-        """The node has left: end its process, if there is one, and delete its data."""
+        """Clean up after a node has left the cluster: stop its process, if it has one, and delete its data."""
 
     # waiting
 
@@ -117,7 +122,7 @@ class Testbed(Cluster):
     async def wait_state(self, node: str, state: str, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Wait until all other running nodes see ``node`` in this state: ``"online"``, ``"offline"``, ...
 
-        It may have left, and be no node any more. Raises :class:`Timeout`.
+        ``node`` may also be a node that has left the cluster. Raises :class:`Timeout`.
         """
         if node not in self.nodes and self._opinions.state_of(node) != "left":
             raise BadRequest(f"there is no node {node!r}; there are {', '.join(self.nodes)}")
@@ -136,7 +141,7 @@ class Testbed(Cluster):
 
     wait_epoch_sync = sync_twin(wait_epoch)
 
-    # services of the user's own
+    # user-defined services
 
     async def call_owner(
         self, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None
@@ -159,7 +164,7 @@ class Testbed(Cluster):
 
     call_owner_sync = sync_twin(call_owner)
 
-    # what else one does with a cluster
+    # other operations
 
     async def install(self, slot: str, policy: type | None, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Install a class in a policy slot of all nodes, while the cluster is running. None restores the default.
@@ -167,29 +172,29 @@ class Testbed(Cluster):
         Raises a :class:`PolicyError` that shows the faulty line; nothing is changed then.
         """
         wire = None if policy is None else policy_source(policy).to_wire()
-        answer = await self._connected().call("admin", "install", slot, wire, timeout_s=timeout_s)
-        await self.wait_epoch(answer.value["epoch"], timeout_s)
+        reply = await self._connected().call("admin", "install", slot, wire, timeout_s=timeout_s)
+        await self.wait_epoch(reply.value["epoch"], timeout_s)
 
     install_sync = sync_twin(install)
 
     async def locate(self, key: str | bytes) -> dict[str, Any]:
-        """Where a key belongs on the ring: ``{"key", "token": 16 hexadecimal digits, "owners": [node, ...]}``."""
+        """Return a key's position on the ring: ``{"key", "token": 16 hexadecimal digits, "owners": [node, ...]}``."""
         text = key if isinstance(key, str) else key.decode()
         return dict((await self._connected().call("admin", "locate", text, repeatable=True)).value)
 
     locate_sync = sync_twin(locate)
 
     async def locate_file(self, path: str) -> dict[str, Any]:
-        """Where the entry of a file and its chunks belong, and which nodes hold the chunks now."""
+        """Return which nodes own a file's directory entry and its chunks, and which nodes hold the chunks now."""
         return dict((await self._connected().call("admin", "locate_file", path, repeatable=True)).value)
 
     locate_file_sync = sync_twin(locate_file)
 
     async def try_write(self, node: str, path: str = "/trial.txt", *, timeout_s: float = 2.0) -> Trial:
-        """Ask one node, and no other, to write a small file. The result says in a sentence what came of it.
+        """Try to write a small file through one node only, and return the outcome with a one-sentence summary.
 
-        It is true if the file was written. Raises the error where that is not an answer of the cluster: an unknown
-        node, or one that does not run.
+        The result is truthy if the file was written. A timeout or an unavailable cluster is reported in the result.
+        Other errors are raised, for example if the node is unknown or not running.
         """
         try:
             await self.call(node, "fs", "write", path, data=CONTENT, timeout_s=timeout_s)
@@ -202,7 +207,7 @@ class Testbed(Cluster):
     try_write_sync = sync_twin(try_write)
 
     async def rest_url(self) -> str:
-        """URL of the REST interface of a running node. Raises :class:`Unavailable` if there is none."""
+        """Return the URL of a running node's REST interface. Raises :class:`Unavailable` if there is none."""
         for name in self.nodes:
             url = self.rest_url_of(name)
             if url is not None and self.life_of(name) is Life.RUNNING:
@@ -211,13 +216,13 @@ class Testbed(Cluster):
 
     rest_url_sync = sync_twin(rest_url)
 
-    # pictures
+    # snapshots
 
     async def _look_closely(self) -> dict[str, Any]:
-        # Only a user who looks pays for this: the end of the cluster takes what was last known.
-        answers = good_ones(await self._ask_all("groups", STATUS_TIMEOUT_S))
-        self._groups.update(answers)
-        self._groups_fresh = list(answers)
+        # Raft groups are queried only for display. The final snapshot at shutdown uses the last known ones.
+        replies = good_ones(await self._ask_all("groups", STATUS_TIMEOUT_S))
+        self._groups.update(replies)
+        self._groups_fresh = list(replies)
         return await self._look()
 
     def _recall(self) -> dict[str, Any]:
@@ -256,7 +261,7 @@ class Testbed(Cluster):
         )  # fmt: skip
 
     async def _refresh_arcs(self, statuses: Mapping[str, dict[str, Any]]) -> None:
-        """The ring changes with the epoch only; the node with the newest view is asked for it."""
+        """Update the cached ring arcs from the node with the newest view, if the epoch or the placement changed."""
         name = newest(statuses)
         if name is None:
             return
@@ -266,8 +271,8 @@ class Testbed(Cluster):
         try:
             self._arcs = (version, await self._ask_arcs(name))
         except GoStoreError:
-            pass  # it does not answer, or its placement raises; the next snapshot asks again
+            pass  # the node did not respond, or its placement policy raised; the next snapshot retries
 
     async def _ask_arcs(self, name: str) -> list[Any]:
-        answer = await self._connected().call_node(name, "admin", "arcs", timeout_s=STATUS_TIMEOUT_S)
-        return list(answer.value)
+        reply = await self._connected().call_node(name, "admin", "arcs", timeout_s=STATUS_TIMEOUT_S)
+        return list(reply.value)

@@ -1,4 +1,4 @@
-"""Network faults in the transports of real nodes: told to them through their service ``admin``, without privileges."""
+"""Injects network faults into the transports of real nodes through their ``admin`` service, without privileges."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LINK_TIMEOUT_S: Final = 5.0
 
 
 class TransportFaults(Faults):
-    """The words for links; what can be done to a node's process is known to the class below."""
+    """Injects link faults into real nodes. Subclasses define which process faults are available."""
 
     def __init__(self, cluster: Cluster, answers: Callable[[str], bool]) -> None:
         super().__init__(cluster._runner, lambda: list(cluster.nodes), cluster._publish_fault)
@@ -34,24 +34,25 @@ async def tell_links(
     only: str | None = None,
     all_tried: bool = False,
 ) -> None:
-    """Tell the nodes of these links which faults they have. ``only``: one node, which was restarted or resumed.
+    """Send the fault settings of these links to the nodes at both ends.
 
-    ``all_tried``: also those that do not seem to answer, as the others may have declared a node offline that is only
-    cut off from them.
+    ``only`` restricts this to one node, which was restarted or resumed. If ``all_tried`` is true, nodes that seem to be
+    down are contacted too, because the others may have declared a node offline that is merely partitioned from them.
 
-    The sender loses, delays and doubles. A cut is also told to the receiver, which may be easier to reach.
+    The sender drops, delays and duplicates messages. A blocked link is also configured at the receiver, which may be
+    easier to reach.
     """
-    orders: list[tuple[str, str, str, LinkFault]] = []
+    updates: list[tuple[str, str, str, LinkFault]] = []
     for (source, target), effect in links.items():
         cut = LinkFault(drop=1.0) if effect.drop >= 1.0 else NO_FAULT
-        orders += [(source, target, "out", effect), (target, source, "in", cut)]
-    wanted = [order for order in orders if only in (None, order[0]) and (all_tried or answers(order[0]))]
-    results = await asyncio.gather(*(_tell(connection, *order) for order in wanted), return_exceptions=True)
-    for order, result in zip(wanted, results, strict=True):
-        # A node that died meanwhile has no links; one that lives must have heard.
-        if isinstance(result, BaseException) and (not isinstance(result, GoStoreError) or answers(order[0])):
+        updates += [(source, target, "out", effect), (target, source, "in", cut)]
+    wanted = [update for update in updates if only in (None, update[0]) and (all_tried or answers(update[0]))]
+    results = await asyncio.gather(*(_set_link(connection, *update) for update in wanted), return_exceptions=True)
+    for update, result in zip(wanted, results, strict=True):
+        # Ignore errors from a node that has died meanwhile. A live node must have applied the setting.
+        if isinstance(result, BaseException) and (not isinstance(result, GoStoreError) or answers(update[0])):
             raise result
 
 
-async def _tell(connection: Connection, node: str, peer: str, direction: str, effect: LinkFault) -> None:
+async def _set_link(connection: Connection, node: str, peer: str, direction: str, effect: LinkFault) -> None:
     await connection.call_node(node, "admin", "set_link", peer, direction, *effect.to_wire(), timeout_s=LINK_TIMEOUT_S)

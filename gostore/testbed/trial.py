@@ -1,4 +1,4 @@
-"""Asks one node to write a file, and says what came of it: an experiment on majorities in one call."""
+"""The result of ``Testbed.try_write``, a one-call experiment on whether a node can reach a quorum."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ CONTENT: Final = b"written alone"
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """True if the file was written. ``written``: None if nobody can say."""
+    """The outcome of a test write through one node. It is truthy if the file was written.
+
+    ``written`` is None if the outcome is unknown. ``sentence`` is a summary for the user.
+    """
 
     written: bool | None
     sentence: str
@@ -26,11 +29,14 @@ class Trial:
 
 
 def refused(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> Trial:
-    """What an error says of a write. ``seen``: the snapshot of the cluster."""
+    """Describe a failed test write: how many voters ``node`` can reach, and whether the file may have been written.
+
+    ``seen`` is a snapshot of the cluster.
+    """
     voters = len(seen["nodes"])
     reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)
-    end = "Nothing was written" if error.definite else "It cannot say whether the file was written"
+    outcome = "Nothing was written" if error.definite else "It cannot say whether the file was written"
     return Trial(
         False if error.definite else None,
-        f"{node} refuses: it reaches {reached} of {voters} voters, itself included. {end}.",
+        f"{node} refuses: it reaches {reached} of {voters} voters, itself included. {outcome}.",
     )
