@@ -1,4 +1,4 @@
-"""The journal, which is the collected events of a run: queries, causality, files, and exports to other viewers."""
+"""The journal of a run's events: queries, the happened-before relation, files, and exports to other viewers."""
 
 from gostore.trace.causality import Causality
 from gostore.trace.export import export_perfetto, export_shiviz

@@ -1,20 +1,21 @@
-"""What happened before what: Lamport's relation over the events of a journal, and vector clocks derived from it.
+"""Lamport's happened-before relation over the events of a journal, and the vector clocks derived from it.
 
-Lamport: "Time, Clocks, and the Ordering of Events in a Distributed System" (CACM 21(7), 1978), section "The Partial
-Ordering": an event is after the one before it on its node (program order, also across a restart, as the disk stays),
-and after its cause: a receive after its send, a reaction after what it reacts to. Fidge (1988) and Mattern (1989): the
-vector clock of an event counts, for each node, how many of its events are in the past. Nothing of this travels between
-nodes; it is worked out from the events.
+An event comes after the previous event on its node (program order, which continues across a restart because the disk
+survives) and after its cause: a receive after its send, a reaction after its trigger. See Lamport, "Time, Clocks, and
+the Ordering of Events in a Distributed System" (CACM 21(7), 1978), section "The Partial Ordering". The vector clock of
+an event counts, for each node, how many of that node's events are in its causal past (Fidge 1988, Mattern 1989). Nodes
+do not exchange vector clocks; they are computed from the events afterwards.
 
-The relation is as good as the journal. An event that was not collected takes its edges with it, so "not before" means
-"not shown to be before" in a journal of which :attr:`~gostore.trace.journal.Journal.complete` is false, or which
+The relation is only as complete as the journal: an event that was not collected contributes no edges. "Not before"
+therefore means "not shown to be before" if :attr:`~gostore.trace.journal.Journal.complete` is false, or if the journal
 lacks the category ``message``.
 
-The numbers of events begin anew in every life of a node, so a cause may name events of several lives. The latest that
-can be meant, by its stamp and by what a message is, is meant.
+Sequence numbers restart in every incarnation of a node, so a cause may match events of several incarnations. It is
+resolved to the latest one whose timestamp and message fields fit.
 
-An order of all events that respects the relation ("causal stamp order") follows the stamps; where a wall clock was set
-back or ran more than ``DRIFT_MS_MAX`` ahead, and stamps contradict the relation, the relation wins.
+"Causal stamp order" is a total order of all events that is consistent with the relation and otherwise follows the
+hybrid logical timestamps. Timestamps can contradict the relation if a wall clock was set back or ran more than
+``DRIFT_MS_MAX`` ahead; the relation then takes precedence.
 """
 
 from __future__ import annotations
@@ -30,14 +31,14 @@ from gostore.core.events import Event
 NONE: Final = -1
 
 Key = tuple[str, int, int, float]
-"""(node, sequence number, stamp, loop time): which event of a journal it is, over all lives of the node."""
+"""Identifies an event across all incarnations of its node: (node, sequence number, timestamp, event loop time)."""
 
 
 class Causality:
-    """The relation over ``events``, which are given in any order; doubled ones count once.
+    """The happened-before relation over a set of events, which may be given in any order and with duplicates.
 
-    ``events``: the same in causal stamp order, (stamp, node, sequence number) where the relation leaves it open. Takes
-    about n log n steps and some 200 bytes for each event.
+    The attribute ``events`` lists them in causal stamp order: concurrent events are sorted by (timestamp, node,
+    sequence number). Construction takes O(n log n) time and about 200 bytes per event.
     """
 
     def __init__(self, events: Iterable[Event]) -> None:
@@ -50,7 +51,7 @@ class Causality:
         self._merge(lines, causes)
 
     def _merge(self, lines: dict[str, list[Event]], causes: _Causes) -> None:
-        """Take the earliest head of all nodes' lines whose cause has been taken, until all are taken."""
+        """Sort the events topologically: repeatedly take the earliest next event of any node whose cause is taken."""
         at = dict.fromkeys(lines, 0)
         before = dict.fromkeys(lines, NONE)
         ready: list[tuple[int, str, int]] = []
@@ -70,7 +71,7 @@ class Causality:
             offer(node)
         while ready or blocked:
             if not ready:
-                # Each waits for another: no run does this, but a damaged file can. The earliest loses its cause.
+                # The causes form a cycle, which only a damaged file can contain. Drop the cause of the earliest event.
                 stuck = min((lines[node][at[node]].stamp, node) for nodes in blocked.values() for node in nodes)[1]
                 causes.forget(lines[stuck][at[stuck]])
                 blocked = {key: kept for key, nodes in blocked.items() if (kept := [n for n in nodes if n != stuck])}
@@ -91,73 +92,73 @@ class Causality:
         return len(self.events)
 
     def position(self, event: Event) -> int:
-        """The event's place in causal stamp order, from 0. Raises :class:`BadRequest` when it is not among them."""
-        found = self._index.get(key_of(event))
-        if found is None:
+        """Return the event's index in causal stamp order. Raises :class:`BadRequest` if the event is unknown."""
+        index = self._index.get(key_of(event))
+        if index is None:
             raise BadRequest(
                 f"event {event.seq} of {event.node} ({event.kind}) is not in this journal; it may have been dropped"
             )
-        return found
+        return index
 
     def cause(self, event: Event) -> Event | None:
-        """The recorded event that caused this one: of a receive its send."""
+        """Return the recorded event that caused this one, such as the send of a receive, or None."""
         index = self._cause[self.position(event)]
         return None if index == NONE else self.events[index]
 
     def before(self, event: Event) -> Event | None:
-        """The recorded event before this one on the same node."""
+        """Return the previous recorded event on the same node, or None."""
         index = self._program[self.position(event)]
         return None if index == NONE else self.events[index]
 
     def past(self, event: Event, *others: Event) -> list[Event]:
-        """All that happened before the event, or before one of several, without them, in causal stamp order."""
-        places = [self.position(one) for one in (event, *others)]
-        found = dict.fromkeys(index for place in places for index in self._walk(place, NONE))
-        return [self.events[index] for index in sorted(found) if index not in places]
+        """Return the causal past of the given events, excluding those events themselves, in causal stamp order."""
+        starts = [self.position(target) for target in (event, *others)]
+        reached = dict.fromkeys(index for start in starts for index in self._walk(start, NONE))
+        return [self.events[index] for index in sorted(reached) if index not in starts]
 
     def happens_before(self, a: Event, b: Event) -> bool:
-        """Whether ``a`` happened before ``b``. Neither before the other: they are concurrent, as far as is known."""
+        """Return whether ``a`` happened before ``b``. If neither did, they are concurrent as far as is known."""
         first, last = self.position(a), self.position(b)
         return first < last and first in self._walk(last, first)
 
     def _walk(self, start: int, stop: int) -> list[int]:
-        """``start`` and what is before it, no further back than ``stop``."""
-        seen, found = bytearray(start + 1), [start]
-        seen[start] = 1
-        for index in found:  # grows while it is read
+        """Return the indexes of event ``start`` and of its causal past, ignoring indexes below ``stop``."""
+        visited, reached = bytearray(start + 1), [start]
+        visited[start] = 1
+        for index in reached:  # breadth-first search: the list grows during the loop
             for before in (self._program[index], self._cause[index]):
-                if before >= max(stop, 0) and not seen[before]:
-                    seen[before] = 1
-                    found.append(before)
-        return found
+                if before >= max(stop, 0) and not visited[before]:
+                    visited[before] = 1
+                    reached.append(before)
+        return reached
 
     def clocks(self) -> Iterator[tuple[Event, dict[str, int]]]:
-        """Each event, in causal stamp order, with its vector clock: node -> events of that node up to this one.
+        """Yield each event, in causal stamp order, with its vector clock (node -> number of that node's events).
 
-        A node of whose events none is in the past is left out. Takes (events x nodes) steps.
+        Nodes with no event in the causal past are omitted from a clock. Takes O(events x nodes) time.
         """
         uses = Counter(index for index in self._cause if index != NONE)
         latest: dict[str, dict[str, int]] = {}
-        kept: dict[int, dict[str, int]] = {}
+        cause_clocks: dict[int, dict[str, int]] = {}
         for index, event in enumerate(self.events):
             clock = dict(latest.get(event.node, ()))
             cause = self._cause[index]
             if cause != NONE:
-                for node, count in kept[cause].items():
+                for node, count in cause_clocks[cause].items():
                     if count > clock.get(node, 0):
                         clock[node] = count
                 uses[cause] -= 1
                 if not uses[cause]:
-                    del kept[cause]
+                    del cause_clocks[cause]
             clock[event.node] = clock.get(event.node, 0) + 1
             latest[event.node] = clock
             if index in uses:
-                kept[index] = clock
+                cause_clocks[index] = clock
             yield event, clock
 
 
 class _Causes:
-    """Finds the event that a cause means, by the name it has there."""
+    """Resolves the ``cause`` field of an event, a pair (node, number), to the event that it refers to."""
 
     def __init__(self, lines: dict[str, list[Event]]) -> None:
         self._named: dict[tuple[str, int], list[Event]] = {}
@@ -169,29 +170,29 @@ class _Causes:
     def of(self, event: Event) -> Event | None:
         if event.cause is None or key_of(event) in self._forgotten:
             return None
-        found = self._named.get(event.cause)
-        if found is None:
+        candidates = self._named.get(event.cause)
+        if candidates is None:
             return None
         if event.node == event.cause[0]:
-            # Of its own node it is one that came earlier; an event is not its own cause, whatever a file says.
-            earlier = [e for e in found if (e.time_s, e.seq) < (event.time_s, event.seq)]
+            # A cause on the same node must be an earlier event. No event causes itself, even if a file says so.
+            earlier = [e for e in candidates if (e.time_s, e.seq) < (event.time_s, event.seq)]
             return earlier[-1] if earlier else None
         if event.kind == "recv":
-            found = [e for e in found if _is_send_of(e, event)]
-        by_stamp = [e for e in found if e.stamp < event.stamp]
-        by_time = [e for e in found if e.time_s <= event.time_s]
+            candidates = [e for e in candidates if _is_send_of(e, event)]
+        by_stamp = [e for e in candidates if e.stamp < event.stamp]
+        by_time = [e for e in candidates if e.time_s <= event.time_s]
         fitting = by_stamp or by_time
         return fitting[-1] if fitting else None
 
     def forget(self, event: Event) -> None:
-        """Let this event have no cause."""
+        """Ignore the cause of this event from now on."""
         self._forgotten[key_of(event)] = None
 
 
 def _is_send_of(send: Event, recv: Event) -> bool:
-    """Whether it may be: a send of another life of the sender has the same number, but tells of another message."""
+    """Return whether ``send`` can be the send of ``recv``; another incarnation's send may have the same number."""
     ours, theirs = recv.data, send.data
-    # A message to an address names no receiver.
+    # A message that was sent to an address, rather than to a node name, has an empty receiver.
     return theirs.get("to") in (recv.node, "") and all(
         ours.get(name) == theirs.get(name) for name in ("frame", "function", "request", "bytes")
     )
@@ -202,11 +203,12 @@ def key_of(event: Event) -> Key:
 
 
 def _lines(events: Iterable[Event]) -> dict[str, list[Event]]:
-    """Node -> its events in program order: loop time goes on over all lives of a node, sequence numbers do not."""
+    """Group the events by node, in program order. Loop time continues across restarts; sequence numbers do not."""
     lines: dict[str, list[Event]] = {}
     for event in {key_of(event): event for event in events}.values():
         lines.setdefault(event.node, []).append(event)
     for line in lines.values():
-        # At one time by their numbers: some loops count in milliseconds, and two subscriptions bring two batches.
+        # Break ties by sequence number: some event loops have millisecond resolution, and two subscriptions deliver
+        # their events in separate batches.
         line.sort(key=lambda event: (event.time_s, event.seq))
     return {node: lines[node] for node in sorted(lines)}

@@ -1,4 +1,4 @@
-"""From events to the text of a file in one of the formats that ``gostore trace`` knows."""
+"""Converts events to the output formats of the command ``gostore trace``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from gostore.trace.tables import table
 
 
 def convert(events: Sequence[Event], form: str) -> str:
-    """``form``: ``shiviz``, ``perfetto`` or ``table`` (CSV). Raises :class:`NotSupported` when pandas is missing."""
+    """Return the events as text in the format ``form``: ``shiviz``, ``perfetto`` or ``table`` (CSV).
+
+    Raises :class:`NotSupported` for ``table`` if pandas is not installed.
+    """
     causality = Causality(events)
     if form == "shiviz":
         return "\n".join(shiviz_lines(causality))

@@ -1,13 +1,13 @@
-"""A journal for other people's viewers: ShiViz and Perfetto.
+"""Exports a journal to the trace viewers ShiViz and Perfetto.
 
 ShiViz (Beschastnikh, Liu, Xing, Wang, Brun, Ernst: "Visualizing Distributed System Executions", TOSEM 29(2), 2020)
-draws the space-time diagram of a log with vector clocks. Its file: the regular expression that reads the log, the one
-that parts several executions (an empty line: there is one), then the log. Its rule: an event's own component is one
-more than that of the event before it on the same host, from 1.
+draws the space-time diagram of a log with vector clocks. Its input file holds the regular expression that parses the
+log, then the one that separates executions (an empty line here, as there is only one), then the log. ShiViz requires
+each host's own clock component to start at 1 and to grow by one with each event.
 
-Perfetto and chrome://tracing read the Trace Event Format: a JSON object whose ``traceEvents`` have a phase ``ph``, a
-time ``ts`` in microseconds, and a process and thread to stand on. Here a node is a process and a category one of its
-threads; a message is a flow between two short slices.
+Perfetto and chrome://tracing read the Trace Event Format: a JSON object whose ``traceEvents`` each have a phase ``ph``,
+a time ``ts`` in microseconds, a process and a thread. Here each node is a process and each event category is one of its
+threads. A message is a flow between two short slices.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from gostore.trace.files import plain
 SHIVIZ_REGEX: Final = r"(?<time>\S+) (?<kind>\S+) (?<event>.*)\n(?<host>\S+) (?<clock>\{.*\})"
 
 MESSAGE_US: Final = 1.0
-"""How long the slice of a send or receive is drawn, at most: a flow needs one to end at. Microseconds."""
+"""Maximum length, in microseconds, of the slice for a send or receive. A flow arrow needs a slice at each end."""
 
 TESTBED: Final = "testbed"
-"""The node of faults that strike from outside."""
+"""The node name under which faults that are injected from outside the cluster are recorded."""
 
 
 def export_shiviz(events: Iterable[Event] | Causality, path: str | Path) -> int:
-    """Write a log for ShiViz; how many events. Hosts are the nodes, percent-encoded where a name has a space.
+    """Write a log for ShiViz and return the number of events. Raises ``OSError``.
 
-    Raises ``OSError``.
+    Each node is a host. Spaces and other special characters in node names are percent-encoded.
     """
     causality = _causality(events)
     with Path(path).open("w", encoding="utf-8", newline="\n") as file:
@@ -43,28 +43,30 @@ def export_shiviz(events: Iterable[Event] | Causality, path: str | Path) -> int:
 
 
 def shiviz_lines(causality: Causality) -> Iterator[str]:
-    """The lines of the log: the two expressions, then two lines for each event."""
+    """Yield the lines of a ShiViz log: the two regular expressions, then two lines for each event."""
     yield SHIVIZ_REGEX
     yield ""
     for event, clock in causality.clocks():
-        # The own component first, as people look for it.
+        # The node's own component comes first, because readers look for it.
         own = {event.node: clock[event.node]} | {node: clock[node] for node in sorted(clock)}
         yield f"{event.time_s:.6f} {event.kind} {sentence(event)}"
         yield f"{_host(event.node)} {json.dumps({_host(node): count for node, count in own.items()})}"
 
 
 def sentence(event: Event) -> str:
-    """The event in one line: its kind and its fields."""
+    """Format an event as one line: its kind, then its fields as JSON."""
     fields = json.dumps(dict(event.data), default=plain, ensure_ascii=False)
-    # JSON leaves two ends of lines as they are, which the `.` of ShiViz's regular expression does not match.
+    # JSON does not escape these two Unicode line separators, which the `.` in ShiViz's regular expression does not
+    # match.
     fields = fields.replace("\u2028", r"\u2028").replace("\u2029", r"\u2029")
     return f"{event.kind} {fields}" if event.data else event.kind
 
 
 def export_perfetto(events: Iterable[Event] | Causality, path: str | Path) -> int:
-    """Write a trace for Perfetto (ui.perfetto.dev) or chrome://tracing; how many events it shows.
+    """Write a trace for Perfetto (ui.perfetto.dev) or chrome://tracing, and return the number of events.
 
-    Time zero is the earliest event; where an event has a duration, the event is at its end. Raises ``OSError``.
+    Time zero is the earliest event. An event with a duration is recorded at the end of that duration. Raises
+    ``OSError``.
     """
     causality = _causality(events)
     Path(path).write_text(perfetto_json(causality) + "\n", encoding="utf-8")
@@ -72,7 +74,7 @@ def export_perfetto(events: Iterable[Event] | Causality, path: str | Path) -> in
 
 
 def perfetto_json(causality: Causality) -> str:
-    """The trace as one line of JSON."""
+    """Return the Perfetto trace as one line of JSON."""
     trace = {
         "traceEvents": list(trace_events(causality)),
         "displayTimeUnit": "ms",
@@ -82,7 +84,7 @@ def perfetto_json(causality: Causality) -> str:
 
 
 def trace_events(causality: Causality) -> Iterator[dict[str, Any]]:
-    """The entries of the Trace Event Format."""
+    """Yield the entries of ``traceEvents`` in the Trace Event Format."""
     nodes = dict.fromkeys(event.node for event in causality.events)
     by_name = sorted(nodes, key=lambda node: (node == TESTBED, len(node), node))
     processes = {node: number for number, node in enumerate(by_name, 1)}
@@ -97,23 +99,23 @@ def trace_events(causality: Causality) -> Iterator[dict[str, Any]]:
             flows[id(event)] = number
             arrivals.setdefault(id(send), []).append(number)
     for event in causality.events:
-        place = {"pid": processes[event.node], "tid": threads[event.category]}
+        track = {"pid": processes[event.node], "tid": threads[event.category]}
         at_us = _us(event.time_s - start_s)
-        common = {"name": _title(event), "cat": event.category, "args": _arguments(event), **place}
+        common = {"name": _title(event), "cat": event.category, "args": _arguments(event), **track}
         if event.category == "message":
             yield common | {"ph": "X", "ts": at_us, "dur": lengths[event.node, at_us]}
-            # Right behind their slice: where several begin at one time, a flow belongs to the latest.
-            flow = {"name": "message", "cat": "message", "ts": at_us, **place}
+            # Flows directly follow their slice: if several slices begin at the same time, a flow binds to the last one.
+            flow = {"name": "message", "cat": "message", "ts": at_us, **track}
             for number in arrivals.get(id(event), ()):
                 yield flow | {"ph": "s", "id": number}
             if id(event) in flows:
                 yield flow | {"ph": "f", "bp": "e", "id": flows[id(event)]}
         elif "duration_s" in event.data:
-            # Asynchronous slices: several files are written at a time, and slices of one thread must nest.
-            own = {"id2": {"local": hex(event.seq)}}
+            # Use asynchronous slices: operations can overlap, but the ordinary slices of one thread must nest.
+            slice_id = {"id2": {"local": hex(event.seq)}}
             begin_us = _us(event.time_s - _duration_s(event) - start_s)
-            yield common | own | {"ph": "b", "ts": begin_us}
-            yield {"name": common["name"], "cat": event.category, "ph": "e", "ts": at_us, **own, **place}
+            yield common | slice_id | {"ph": "b", "ts": begin_us}
+            yield {"name": common["name"], "cat": event.category, "ph": "e", "ts": at_us, **slice_id, **track}
         else:
             scope = "t" if event.category != "fault" else "g" if event.node == TESTBED else "p"
             yield common | {"ph": "i", "ts": at_us, "s": scope}
@@ -124,20 +126,20 @@ def _names(causality: Causality, processes: dict[str, int], threads: dict[str, i
         yield {"ph": "M", "name": "process_name", "pid": number, "tid": 0, "args": {"name": node}}
         yield {"ph": "M", "name": "process_sort_index", "pid": number, "tid": 0, "args": {"sort_index": number}}
     for node, category in dict.fromkeys((event.node, event.category) for event in causality.events):
-        place = {"ph": "M", "pid": processes[node], "tid": threads[category]}
-        yield {"name": "thread_name", "args": {"name": category}, **place}
-        yield {"name": "thread_sort_index", "args": {"sort_index": threads[category]}, **place}
+        track = {"ph": "M", "pid": processes[node], "tid": threads[category]}
+        yield {"name": "thread_name", "args": {"name": category}, **track}
+        yield {"name": "thread_sort_index", "args": {"sort_index": threads[category]}, **track}
 
 
 def _slice_lengths(causality: Causality, start_s: float) -> dict[tuple[str, float], float]:
-    """(node, microsecond) -> how long the slices of messages are there: they end before the next begin."""
+    """Return the length of the message slices at each (node, microsecond), chosen so that slices do not overlap."""
     times: dict[str, dict[float, None]] = {}
     for event in causality.events:
         if event.category == "message":
             times.setdefault(event.node, {})[_us(event.time_s - start_s)] = None
     lengths = {}
-    for node, found in times.items():
-        order = sorted(found)
+    for node, starts in times.items():
+        order = sorted(starts)
         for here, following in zip(order, [*order[1:], float("inf")], strict=True):
             lengths[node, here] = round(min(MESSAGE_US, following - here), 3)
     return lengths
@@ -154,13 +156,13 @@ def _title(event: Event) -> str:
 
 
 def _arguments(event: Event) -> dict[str, Any]:
-    # As text: a 64-bit stamp is more than a JavaScript number holds.
+    # The timestamp is a string because a JavaScript number cannot hold 64 bits.
     return {**event.data, "seq": event.seq, "stamp": str(event.stamp)}
 
 
 def _duration_s(event: Event) -> float:
-    found = event.data.get("duration_s", 0.0)
-    return float(found) if isinstance(found, float | int) else 0.0
+    duration_s = event.data.get("duration_s", 0.0)
+    return float(duration_s) if isinstance(duration_s, float | int) else 0.0
 
 
 def _us(seconds: float) -> float:

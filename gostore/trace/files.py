@@ -1,10 +1,10 @@
-"""A journal as a file of JSON lines: a header, then one event a line, in the order of their arrival.
+"""The journal's file format: JSON lines with a header, then one event per line in order of arrival.
 
     {"format": "gostore journal", "version": 1, "events": 2, "position": 2, "sampled": 0, "gaps": []}
     {"node": "n1", "seq": 1, "kind": "node_started", "stamp": 115, "time_s": 0.1, "cause": null, "data": {...}}
 
-Bytes in the fields of an event are written as hexadecimal digits. A file with an error is refused by the number of the
-line; what is read is never guessed at.
+Bytes in the fields of an event are written as hexadecimal digits. A malformed file is rejected with the number of the
+faulty line; the reader never guesses.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _EVENT: Final = "an event: a JSON object with node, seq, kind, stamp, time_s, ca
 
 
 def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> None:
-    """Raises ``OSError``."""
+    """Write a journal file with this header and these events. Raises ``OSError``."""
     with path.open("w", encoding="utf-8") as file:
         file.write(json.dumps({"format": FORMAT, "version": VERSION, **header}) + "\n")
         for event in events:
@@ -34,19 +34,24 @@ def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> Non
 
 
 def read(path: Path) -> tuple[dict[str, Any], list[Event]]:
-    """Header and events. Raises :class:`BadRequest` that names file, line and what was expected, and ``OSError``."""
+    """Read a journal file and return its header and its events.
+
+    Raises ``OSError``, or a :class:`BadRequest` that names the file, the line and what was expected there.
+    """
     events = []
     with path.open("rb") as file:
         header = _header(path, file.readline())
         for number, line in enumerate(file, 2):
             events.append(_event(path, number, line))
     if len(events) != header["events"]:
-        raise _wrong(path, len(events) + 2, f"event {len(events) + 1} of {header['events']}", "the end of the file")
+        raise _format_error(
+            path, len(events) + 2, f"event {len(events) + 1} of {header['events']}", "the end of the file"
+        )
     return header, events
 
 
 def plain(value: Any) -> Any:
-    """What JSON has no word for."""
+    """Convert a value that JSON cannot encode to a string: hexadecimal digits for bytes, otherwise ``str(value)``."""
     return bytes(value).hex() if isinstance(value, bytes | bytearray | memoryview) else str(value)
 
 
@@ -54,18 +59,18 @@ def _header(path: Path, line: bytes) -> dict[str, Any]:
     expected = f'the header of a journal, {{"format": "{FORMAT}", "version": {VERSION}, ...}}'
     header = _json(path, 1, line, expected)
     if header.get("format") != FORMAT:
-        raise _wrong(path, 1, expected, _shown(line))
+        raise _format_error(path, 1, expected, _shown(line))
     if header.get("version") != VERSION:
-        raise _wrong(path, 1, f"version {VERSION}, the only one there is", f"version {header.get('version')!r}")
+        raise _format_error(path, 1, f"version {VERSION}, the only one there is", f"version {header.get('version')!r}")
     match header:
         case {"events": int(), "position": int(), "sampled": int(), "gaps": list(gaps)}:
             for gap in gaps:
                 match gap:
                     case [str(), int(), int(), int() | None, str()]:
                         continue
-                raise _wrong(path, 1, "gaps: lists of node, incarnation, after, upto and reason", repr(gap))
+                raise _format_error(path, 1, "gaps: lists of node, incarnation, after, upto and reason", repr(gap))
             return header
-    raise _wrong(path, 1, f"{expected} with events, position, sampled and gaps", _shown(line))
+    raise _format_error(path, 1, f"{expected} with events, position, sampled and gaps", _shown(line))
 
 
 def _event(path: Path, number: int, line: bytes) -> Event:
@@ -75,19 +80,19 @@ def _event(path: Path, number: int, line: bytes) -> Event:
             "time_s": float() | int() as time_s, "cause": [str(), int()] | None as cause, "data": dict(data),
         }:  # fmt: skip
             if kind not in KINDS:
-                raise _wrong(path, number, f"one of the kinds {', '.join(sorted(KINDS))}", f"the kind {kind!r}")
+                raise _format_error(path, number, f"one of the kinds {', '.join(sorted(KINDS))}", f"the kind {kind!r}")
             return Event(node, seq, kind, stamp, float(time_s), tuple(cause) if cause else None, data)
-    raise _wrong(path, number, _EVENT, _shown(line))
+    raise _format_error(path, number, _EVENT, _shown(line))
 
 
 def _json(path: Path, number: int, line: bytes, expected: str) -> dict[str, Any]:
     try:
-        found = json.loads(line)
-    except ValueError:  # no JSON, or no UTF-8
-        raise _wrong(path, number, expected, _shown(line)) from None
-    if not isinstance(found, dict):
-        raise _wrong(path, number, expected, _shown(line))
-    return found
+        value = json.loads(line)
+    except ValueError:  # invalid JSON or invalid UTF-8
+        raise _format_error(path, number, expected, _shown(line)) from None
+    if not isinstance(value, dict):
+        raise _format_error(path, number, expected, _shown(line))
+    return value
 
 
 def _shown(line: bytes) -> str:
@@ -95,5 +100,5 @@ def _shown(line: bytes) -> str:
     return repr(text if len(text) <= 80 else text[:79] + "…") if text else "an empty line"
 
 
-def _wrong(path: Path, line: int, expected: str, found: str) -> BadRequest:
-    return BadRequest(f"{path}, line {line}: expected {expected}; found {found}")
+def _format_error(path: Path, line: int, expected: str, actual: str) -> BadRequest:
+    return BadRequest(f"{path}, line {line}: expected {expected}; found {actual}")

@@ -1,11 +1,11 @@
-"""The journal: the events of all nodes in one place, with a record of gaps.
+"""The journal, which collects the events of all nodes in one place and records where events are missing.
 
-Nodes send their events in batches, and each batch states which sequence numbers it covers (``gostore.core.events``).
+Nodes send their events in batches, and each batch states which sequence numbers it covers (:mod:`gostore.core.events`).
 The journal checks that the batches of a subscription are contiguous. If they are not, or if a node died before it had
-sent all its events, it records a :class:`Gap`. Views ignore gaps; a check that finds one answers "unknown".
+sent all its events, the journal records a :class:`Gap`. Views ignore gaps; a check that finds one reports "unknown".
 
-Order: ``recent``, iteration and files use the order of arrival, ``of_kind`` the order of the hybrid logical stamps, and
-``select`` and ``table`` the causal stamp order (:mod:`gostore.trace.causality`), which is correct even if a wall clock
+``recent``, iteration and files list events in order of arrival. ``of_kind`` sorts them by hybrid logical timestamp.
+``select`` and ``table`` use causal stamp order (:mod:`gostore.trace.causality`), which is correct even if a wall clock
 was set back.
 """
 
@@ -27,7 +27,9 @@ from gostore.trace.causality import Causality
 from gostore.trace.kept import KeptEvents, Message, event_of
 
 EVENTS_KEPT_MAX: Final = 200_000
-"""The oldest are dropped beyond this. More: a longer past to look at; each takes about half a kilobyte."""
+"""Maximum number of events in a journal; beyond it the oldest are dropped. A higher limit keeps a longer history and
+costs about half a kilobyte per event.
+"""
 
 GAPS_KEPT_MAX: Final = 10_000
 
@@ -36,9 +38,9 @@ Where = Callable[[Event], bool]
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """Events of a node with ``after < seq <= upto`` that may be missing.
+    """A range of a node's events, ``after < seq <= upto``, that may be missing from the journal.
 
-    ``upto`` is None if their number is unknown.
+    ``upto`` is None if the number of missing events is unknown.
     """
 
     node: str
@@ -50,14 +52,14 @@ class Gap:
 
 @dataclass(slots=True)
 class _Feed:
-    """How far one subscription at one node has been delivered."""
+    """The progress of one subscription at one node: the incarnation, and the last sequence number received."""
 
     incarnation: int
     upto: int
 
 
 class _Nowhere:
-    """The runner of a journal that was read from a file."""
+    """A stub runner for a journal that was loaded from a file. It rejects every attempt to wait for events."""
 
     async def run(self, coroutine: Coroutine[Any, Any, Any], /) -> NoReturn:
         self.run_sync(coroutine)
@@ -68,9 +70,9 @@ class _Nowhere:
 
 
 class Journal(SyncTwins):
-    """The events of a cluster: ``cluster.events``. It collects, keeps and queries them.
+    """Collects, stores and queries the events of a cluster. It is available as ``cluster.events``.
 
-    ``runner``: where functions that wait are run, and on whose event loop batches arrive. The oldest events are dropped
+    ``runner`` runs the methods that wait, and batches of events arrive on its event loop. The oldest events are dropped
     when the journal is full; see :attr:`forgotten`.
     """
 
@@ -78,23 +80,25 @@ class Journal(SyncTwins):
         self._runner = runner
         self._kept = KeptEvents(kept_max)
         self.append_message: Callable[[Message], None] = self._kept.add_message
-        """Adds a ``send`` or ``recv`` of a simulated node; see :meth:`trim`. It changes with the subscribers."""
+        """Fast path for adding a ``send`` or ``recv`` of a simulated node; see :meth:`trim`. This attribute is rebound
+        whenever the subscribers change.
+        """
         self._gaps: deque[Gap] = deque(maxlen=GAPS_KEPT_MAX)
         self._feeds: dict[tuple[str, str], _Feed] = {}
         self._subscribers: dict[int, tuple[Callable[[Event], None], Container[str]]] = {}
-        self._called: dict[str, tuple[Callable[[Event], None], ...]] = dict.fromkeys(KINDS, ())
-        """Kind -> who is called for it."""
+        self._callbacks: dict[str, tuple[Callable[[Event], None], ...]] = dict.fromkeys(KINDS, ())
+        """Maps each kind of event to the callbacks that subscribe to it."""
         self._last_subscriber = 0
         self._causality: tuple[int, Causality] | None = None
         self.sampled = 0
-        """Message events that the nodes left out because of a subscription's rate."""
+        """Number of message events that the nodes omitted because of a subscription's rate limit."""
         self.attributes: list[Any] = []
-        """Of a simulated run: how the user's objects changed (:mod:`gostore.testbed.attributes`)."""
+        """In a simulated run, the attribute changes of the user's objects (:mod:`gostore.testbed.attributes`)."""
 
-    # arriving
+    # adding events
 
     def begin(self, subscription: str, node: str, incarnation: int, seq: int) -> None:
-        """A subscription has started at a node, after the event ``seq``."""
+        """Record that a subscription has started at a node and covers its events after number ``seq``."""
         feed = self._feeds.get((subscription, node))
         if feed is None or feed.incarnation < incarnation:
             self._feeds[subscription, node] = _Feed(incarnation, seq)
@@ -125,7 +129,7 @@ class Journal(SyncTwins):
             feed.upto = upto
 
     def ended(self, node: str, reason: str) -> None:
-        """A node has ended. Records a gap of unknown size in its subscriptions, for events that it had not sent."""
+        """Record that a node has stopped: add a gap of unknown size for the events that it had not sent yet."""
         for (_, name), feed in list(self._feeds.items()):
             if name == node:
                 self._gaps.append(Gap(node, feed.incarnation, feed.upto, None, reason))
@@ -134,18 +138,18 @@ class Journal(SyncTwins):
     def append(self, event: Event) -> None:
         """Add an event that was published here, such as a fault."""
         self._kept.add(event)
-        for subscriber in self._called[event.kind]:
+        for subscriber in self._callbacks[event.kind]:
             subscriber(event)
 
-    def _append_heard(self, message: Message) -> None:
+    def _append_and_notify(self, message: Message) -> None:
         self.append(event_of(*message))
 
     def trim(self) -> None:
-        """Free the memory of forgotten messages. Whoever adds messages calls it now and then."""
+        """Free the memory of dropped messages. Callers of :attr:`append_message` must call this periodically."""
         self._kept.trim()
 
     def _since(self, position: int) -> list[Event]:
-        """What is kept of the events from a position on."""
+        """Return the events that arrived after ``position`` and have not been dropped."""
         return self._kept.latest(self.position - position, lambda event: True)
 
     def subscribe(self, callback: Callable[[Event], None], kinds: Container[str] = KINDS) -> Callable[[], None]:
@@ -156,31 +160,31 @@ class Journal(SyncTwins):
         self._last_subscriber += 1
         key = self._last_subscriber
         self._subscribers[key] = callback, kinds
-        self._sum_up()
+        self._index_subscribers()
 
         def unsubscribe() -> None:
             self._subscribers.pop(key, None)
-            self._sum_up()
+            self._index_subscribers()
 
         return unsubscribe
 
-    def _sum_up(self) -> None:
-        self._called = {
+    def _index_subscribers(self) -> None:
+        self._callbacks = {
             kind: tuple(callback for callback, kinds in self._subscribers.values() if kind in kinds) for kind in KINDS
         }
-        heard = self._called["send"] or self._called["recv"]
-        self.append_message = self._append_heard if heard else self._kept.add_message
+        has_subscribers = self._callbacks["send"] or self._callbacks["recv"]
+        self.append_message = self._append_and_notify if has_subscribers else self._kept.add_message
 
-    # asking
+    # queries
 
     @property
     def position(self) -> int:
-        """How many events have arrived so far; a mark to wait or to ask from."""
+        """The number of events that have arrived so far. Pass it as ``since`` to :meth:`wait_for`."""
         return self._kept.arrived
 
     @property
     def gaps(self) -> tuple[Gap, ...]:
-        """The gaps that were found."""
+        """The ranges of events that are known or suspected to be missing."""
         return tuple(self._gaps)
 
     @property
@@ -200,35 +204,35 @@ class Journal(SyncTwins):
         return iter(self._kept.read())
 
     def recent(self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None) -> list[Event]:
-        """The last ``count`` events in the order of their arrival, oldest first."""
+        """Return the last ``count`` events in order of arrival, oldest first."""
         wanted = _check_kinds(kinds)
         return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
 
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:
-        """All events of these kinds, sorted by their stamps. Raises :class:`BadRequest` for an unknown kind."""
+        """Return all events of these kinds, sorted by timestamp. Raises :class:`BadRequest` for an unknown kind."""
         wanted = _check_kinds(kinds)
-        found = [e for e in self if wanted is not None and e.kind in wanted and node in (None, e.node)]
-        return sorted((e for e in found if where is None or where(e)), key=lambda e: (e.stamp, e.node, e.seq))
+        matching = [e for e in self if wanted is not None and e.kind in wanted and node in (None, e.node)]
+        return sorted((e for e in matching if where is None or where(e)), key=lambda e: (e.stamp, e.node, e.seq))
 
     # causality
 
     def causality(self) -> Causality:
-        """The happened-before relation of the current events. It is cached until the next event arrives."""
+        """Return the happened-before relation of the current events. It is cached until the next event arrives."""
         position = self.position
         if self._causality is None or self._causality[0] != position:
             self._causality = (position, Causality(self))
         return self._causality[1]
 
     def happens_before(self, a: Event, b: Event) -> bool:
-        """Whether ``a`` happened before ``b``, according to program order, messages and causes.
+        """Return whether ``a`` happened before ``b``, according to program order, messages and causes.
 
-        Also False if the events between them were not collected; collect the category ``message`` completely to avoid
-        this. Raises :class:`BadRequest` for an event that is not, or no longer, in the journal.
+        The result is also False if the events between them were not collected; collect the category ``message``
+        completely to avoid this. Raises :class:`BadRequest` for an event that is not, or no longer, in the journal.
         """
         return self.causality().happens_before(a, b)
 
     def causal_past(self, event: Event) -> list[Event]:
-        """All events that happened before ``event``, in causal stamp order. Raises :class:`BadRequest`."""
+        """Return all events that happened before ``event``, in causal stamp order. Raises :class:`BadRequest`."""
         return self.causality().past(event)
 
     def select(
@@ -239,13 +243,14 @@ class Journal(SyncTwins):
         since_s: float | None = None,
         until_s: float | None = None,
     ) -> list[Event]:
-        """Events filtered by kind, node, category and ``since_s <= time_s <= until_s``. None means no restriction.
+        """Return the events that match the kinds, nodes, categories and ``since_s <= time_s <= until_s``.
 
-        Returned in causal stamp order. Raises :class:`BadRequest` for an unknown kind or category.
+        None means no restriction. The result is in causal stamp order. Raises :class:`BadRequest` for an unknown kind
+        or category.
         """
         causality = self.causality()
-        places = places_in(causality, kinds, nodes, categories, since_s, until_s)
-        return [causality.events[place] for place in places]
+        indexes = places_in(causality, kinds, nodes, categories, since_s, until_s)
+        return [causality.events[index] for index in indexes]
 
     def table(
         self,
@@ -256,17 +261,17 @@ class Journal(SyncTwins):
         until_s: float | None = None,
         plain: bool = False,
     ) -> Any:
-        """The same selection as a ``pandas.DataFrame``, one event per row.
+        """Return the events that :meth:`select` would return as a ``pandas.DataFrame``, one event per row.
 
-        The index ``order`` is the event's position in causal stamp order among all events of the journal. Columns:
-        ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``, ``category``, ``id`` and ``cause`` ((node, number), or
-        None), then the fields of the kinds that occur (``docs/events.md``). ``plain``: each column has one type, as
-        ``to_parquet`` and ``to_feather`` need it. Raises :class:`BadRequest`, and :class:`NotSupported` if pandas is
-        not installed.
+        The index ``order`` is the event's position in causal stamp order among all events of the journal. The columns
+        are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``, ``category``, ``id`` and ``cause`` ((node, number), or
+        None), then the fields of the kinds that occur (``docs/events.md``). If ``plain`` is true, each column has a
+        single type, as ``to_parquet`` and ``to_feather`` require. Raises :class:`BadRequest`, and :class:`NotSupported`
+        if pandas is not installed.
         """
         causality = self.causality()
-        places = places_in(causality, kinds, nodes, categories, since_s, until_s)
-        return tables.table(causality, places, plain=plain)
+        indexes = places_in(causality, kinds, nodes, categories, since_s, until_s)
+        return tables.table(causality, indexes, plain=plain)
 
     # files
 
@@ -291,16 +296,16 @@ class Journal(SyncTwins):
         return journal
 
     def play(self, *, title: str = "", by_time: bool = False) -> Any:
-        """Play the run in a notebook: a user's protocol message by message, other runs with a time slider.
+        """Play the run back in a notebook: a user's protocol message by message, other runs with a time slider.
 
-        ``by_time``: the time slider for a protocol, too. Raises :class:`BadRequest` if the journal is empty, and
+        ``by_time`` selects the time slider for a protocol too. Raises :class:`BadRequest` if the journal is empty, and
         :class:`NotSupported` without the notebook packages.
         """
         by_message = not by_time and any(event.data.get("service") == "protocol" for event in self)
         return load_view("Steps" if by_message else "Recording", "play")(self, title=title)
 
     def counts(self) -> dict[str, int]:
-        """Number of events of each kind, the most frequent first."""
+        """Return the number of events of each kind, most frequent first."""
         return dict(Counter(event.kind for event in self).most_common())
 
     async def wait_for(
@@ -332,11 +337,11 @@ class Journal(SyncTwins):
             async with asyncio.timeout(timeout_s):
                 return await arrived
         except TimeoutError:
-            seen = Counter(event.kind for event in self._since(start))
-            came = ", ".join(f"{kind} {count}" for kind, count in seen.most_common(8)) or "nothing"
-            what = " or ".join(kinds) or "any event"
+            counts = Counter(event.kind for event in self._since(start))
+            received = ", ".join(f"{kind} {count}" for kind, count in counts.most_common(8)) or "nothing"
+            expected = " or ".join(kinds) or "any event"
             raise Timeout(
-                f"no {what}{f' of {node}' if node else ''} within {timeout_s:g} s; received: {came}"
+                f"no {expected}{f' of {node}' if node else ''} within {timeout_s:g} s; received: {received}"
             ) from None
         finally:
             unsubscribe()
@@ -344,7 +349,7 @@ class Journal(SyncTwins):
     wait_for_sync = sync_twin(wait_for)
 
     def statistics(self) -> dict[str, int]:
-        """Numbers of events that were received, dropped and sampled."""
+        """Return how many events were received, kept, dropped and omitted by sampling, and the number of gaps."""
         return {
             "events": self.position,
             "kept": len(self),
@@ -365,7 +370,7 @@ def places_in(
     since_s: float | None = None,
     until_s: float | None = None,
 ) -> list[int]:
-    """Where the events are that fit; see :meth:`Journal.select`."""
+    """Return the indexes in ``causality.events`` of the events that match the filters of :meth:`Journal.select`."""
     wanted_kinds = _check_kinds(kinds)
     wanted = None if categories is None else frozenset(categories)
     for category in sorted(wanted or ()):
@@ -373,8 +378,8 @@ def places_in(
             raise BadRequest(f"there is no category {category!r}; there are {', '.join(CATEGORIES)}")
     named = None if nodes is None else frozenset(nodes)
     return [
-        place
-        for place, event in enumerate(causality.events)
+        index
+        for index, event in enumerate(causality.events)
         if (wanted_kinds is None or event.kind in wanted_kinds)
         and (named is None or event.node in named)
         and (wanted is None or event.category in wanted)

@@ -1,10 +1,10 @@
-"""The latest events of a journal, in the order of their arrival.
+"""A bounded buffer for the latest events of a journal, in order of arrival.
 
-Most messages of a long simulation are never read. So a message arrives as plain values, and becomes an event when it
-is read. Until then the values of all messages share one flat list: with an object for each, Python's
-garbage collector would take a tenth of a simulation's time.
+Most messages of a long simulation are never read. A message is therefore added as plain values and converted to an
+event only when it is read. Until then, the values of all messages share one flat list: with an object for each message,
+Python's garbage collector would take a tenth of a simulation's time.
 
-One thread adds events, and any thread may read them. Adding takes no lock, as a list or deque is extended in one step.
+One thread adds events, and any thread may read them. Adding takes no lock, because extending a list or deque is atomic.
 """
 
 from __future__ import annotations
@@ -18,35 +18,41 @@ from typing import Any, Final
 from gostore.core.events import Event, Fields
 
 Message = tuple[str, int, str, int, float, Fields, str, int, str, int, bytes | None]
-"""A ``send`` or ``recv``: the arguments of :func:`event_of`."""
+"""The compact form of a ``send`` or ``recv`` event: a tuple of the arguments of :func:`event_of`."""
 
 _WIDTH: Final = 11
-"""Values for each entry of the flat list."""
+"""Number of consecutive values that one entry occupies in the flat list of unread entries."""
 _PADDING: Final = (None,) * (_WIDTH - 1)
 
 SLACK: Final = 1.25
-"""Unread entries are dropped when there are so many times the limit. Smaller: the list is moved more often."""
+"""Unread entries are trimmed once they exceed the buffer's limit by this factor. A smaller factor saves memory, but
+shifts the list more often.
+"""
 
 _lock: Final = threading.RLock()
-"""For taking entries from a flat list. All journals share it, so that one that was read from a file can be pickled."""
+"""Guards the removal of entries from the flat list. All journals share this lock, so that a journal that was loaded
+from a file can be pickled.
+"""
 
 
 class KeptEvents:
-    """At most ``size_max`` events; the oldest are dropped. Whoever adds messages calls :meth:`trim` now and then."""
+    """A buffer of the latest ``size_max`` events. Callers of ``add_message`` must call :meth:`trim` periodically."""
 
     def __init__(self, size_max: int) -> None:
         self.size_max = size_max
         self._events: deque[Event] = deque(maxlen=size_max)
         self._unread: list[Any] = []
-        """What came after ``_events``: messages, and events, of which the other values are None."""
+        """A flat list of the entries that arrived after those in ``_events``. An entry is either the values of a
+        message, or an event padded with None.
+        """
         self._added = 0
-        """How many went straight into ``_events``."""
+        """Number of events that were added directly to ``_events``."""
         self._taken = 0
-        """How many have left ``_unread``."""
+        """Number of entries that have been removed from ``_unread``."""
         self.add_message: Callable[[Message], None] = self._unread.extend
 
     def restore(self, events: Iterable[Event], arrived: int) -> None:
-        """Begin with the latest of so many events."""
+        """Fill the buffer with saved events, which are the latest of ``arrived`` events in total."""
         self._events += events
         self._added = arrived
 
@@ -65,12 +71,12 @@ class KeptEvents:
 
     @property
     def arrived(self) -> int:
-        """How many there were so far, the dropped ones included."""
+        """The total number of events added so far, including those that were dropped."""
         with _lock:
             return self._added + self._taken + len(self._unread) // _WIDTH
 
     def read(self) -> tuple[Event, ...]:
-        """All of them, oldest first."""
+        """Return all buffered events, oldest first."""
         with _lock:
             if end := len(self._unread):
                 values = iter(self._unread[max(0, end - self.size_max * _WIDTH) : end])
@@ -79,37 +85,37 @@ class KeptEvents:
             return tuple(self._events)
 
     def latest(self, count: int, fits: Callable[[Event], bool]) -> list[Event]:
-        """The last ``count`` that fit, oldest first. Earlier messages remain unread."""
-        found: list[Event] = []
+        """Return the last ``count`` events that satisfy ``fits``, oldest first. Earlier messages stay unconverted."""
+        matching: list[Event] = []
         with _lock:
             unread = map(self._read_at, reversed(range(0, len(self._unread), _WIDTH)))
             for event in islice(chain(unread, reversed(tuple(self._events))), self.size_max):
-                if len(found) >= count:
+                if len(matching) >= count:
                     break
                 if fits(event):
-                    found.append(event)
-        return found[::-1]
+                    matching.append(event)
+        return matching[::-1]
 
-    def _read_at(self, place: int) -> Event:
-        """The entry that begins at this place of the flat list."""
-        entry = self._unread[place : place + _WIDTH]
+    def _read_at(self, offset: int) -> Event:
+        """Convert the entry at this offset of the flat list to an event, in place, and return the event."""
+        entry = self._unread[offset : offset + _WIDTH]
         event: Event = entry[0] if entry[1] is None else event_of(*entry)
-        self._unread[place : place + _WIDTH] = (event, *_PADDING)
+        self._unread[offset : offset + _WIDTH] = (event, *_PADDING)
         return event
 
     def _take(self, end: int, events: Iterable[Event]) -> None:
-        """The unread values before ``end`` have become these events."""
+        """Remove the unread values before offset ``end``, and append ``events`` to the buffer in their place."""
         if end > 0:
-            self._events += events  # first: an event that is added meanwhile must follow them
+            self._events += events  # do this first, so that an event added concurrently comes after them
             self._taken += end // _WIDTH
             del self._unread[:end]
 
 
 def event_of(node: str, seq: int, kind: str, stamp: int, time_s: float, fields: Fields, *parts: Any) -> Event:
-    """The values of an :class:`Event`, but for its fields, which ``fields`` makes of ``parts``.
+    """Build a ``send`` or ``recv`` :class:`Event` from its compact form. ``fields(*parts)`` computes its data.
 
-    ``parts``: the other node, the number of the message, its label, its size, and its content, which only a ``send``
-    has.
+    ``parts`` are the other node, the message's number, its label, its size and its content. Only a ``send`` has
+    content.
     """
     if kind == "recv":
         return Event(node, seq, kind, stamp, time_s, (parts[0], -parts[1]), fields(*parts[:-1]))
