@@ -1,8 +1,8 @@
-"""Pictures of a cluster: networkx graphs, matplotlib figures, SVG, and the live view.
+"""Visualization of clusters and runs: networkx graphs, matplotlib figures, SVG, and the live view.
 
-``graph_of`` (snapshot -> networkx), ``plot`` (matplotlib), ``svg_of`` (text), ``ClusterView`` and ``GraphView``
-(widgets), ``space_time`` (journal -> Lamport diagram), ``predict`` (a question before an experiment). Large libraries
-are imported on first use.
+``graph_of`` converts a cluster snapshot to a networkx graph. ``plot`` draws with matplotlib, and ``svg_of`` renders
+SVG. ``ClusterView`` and ``GraphView`` are notebook widgets. ``space_time`` draws a Lamport diagram of a journal, and
+``predict`` asks a question before an experiment. Large libraries are imported on first use.
 """
 
 from __future__ import annotations

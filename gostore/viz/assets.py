@@ -1,7 +1,7 @@
-"""The front end's text: one module for the browser, put together from the files by subject in ``static/view``.
+"""Assembles the front end's JavaScript module and style sheet from the files in ``static/view``.
 
-anywidget loads one module from a blob, which cannot import a neighbour; so the files share one scope and are joined in
-this order. No build step: what is in the directory is what the browser runs.
+anywidget loads a single module from a blob URL, which cannot import other files. The files are therefore concatenated
+in the order given here and share one scope. There is no build step: the browser runs the files as they are.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ STYLES: Final = ("frame", "stage", "panels", "consensus", "words", "rewind", "le
 
 @cache
 def script() -> str:
-    """The JavaScript module; its default export is anywidget's ``{initialize, render}``."""
-    words = f"const GLOSSARY = {json.dumps(MEANINGS)};\n"
-    return words + _joined([HOME / f"{name}.js" for name in SCRIPTS])
+    """Return the live view's JavaScript module, whose default export is anywidget's ``{initialize, render}``."""
+    glossary = f"const GLOSSARY = {json.dumps(MEANINGS)};\n"
+    return glossary + _joined([HOME / f"{name}.js" for name in SCRIPTS])
 
 
 @cache
 def style() -> str:
-    """The style sheet."""
+    """Return the live view's CSS style sheet."""
     return _joined([HOME / f"{name}.css" for name in STYLES])
 
 
 def small(*scripts: Path) -> str:
-    """The module of a widget of its own; the last of its ``scripts`` defines ``show(model, element)``."""
+    """Return the JavaScript module of a small widget. The last of ``scripts`` must define ``show(model, element)``."""
     return _joined([HOME / "places.js", *scripts, HOME / "small.js"])
 
 

@@ -1,4 +1,4 @@
-"""Axes of matplotlib that can do what the project's other pictures can: save themselves, and show themselves."""
+"""Matplotlib axes that, like GoStore's other diagrams, have a ``save`` method and display themselves in a notebook."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from gostore.viz.saving import save_figure, write_figure
 
 
 class SavedFigure(Figure):
-    """Writes the same bytes each time and embeds TrueType fonts, also when ``plt.savefig`` saves it."""
+    """A matplotlib figure whose files are reproducible and embed TrueType fonts, even when ``plt.savefig`` saves it."""
 
     def savefig(self, fname: Any, **options: Any) -> None:
         write_figure(super().savefig, fname, **options)
 
 
 class SavedAxes(Axes):
-    """Axes with :meth:`save`."""
+    """Matplotlib axes with a :meth:`save` method that writes their figure to a file."""
 
     name = "gostore_saved"
 
     caption = ""
-    """What the caption of the figure should say of the method."""
+    """A suggested caption for the figure, which describes the method behind the plotted data."""
 
     def save(self, path: str | Path) -> Path:
         """Write the figure to a ``.pdf``, ``.svg`` or ``.png`` file; a PDF file embeds TrueType fonts."""
@@ -34,7 +34,7 @@ class SavedAxes(Axes):
 
 
 class ShownAxes(SavedAxes):
-    """The same of a figure that is not pyplot's: in a notebook it is shown because it is the result of the cell."""
+    """Axes of a figure that pyplot does not manage. A notebook displays them when they are the result of a cell."""
 
     name = "gostore_shown"
 

@@ -1,12 +1,13 @@
-"""Which events of a long run explain a failure: its facts, the way from one to the next, and their nearest causes.
+"""Selects the events of a long run that explain a failure: its facts, the paths between them, and their nearest causes.
 
-After a few messages nearly everything that ever happened is in the causal past of an event. What explains it is near it
-in another sense: the message that it reacts to, what the sender of that reacted to, and so on, and before each of these
-what its node did last. :func:`nearest` walks these edges, the fewest reactions first.
+The *facts* are the events that a check found to contradict each other. After a few messages, the causal past of an
+event contains nearly the whole run, so it cannot serve as an explanation. The relevant events are causally close: the
+message that the event reacts to, the message that its sender reacted to, and so on, plus the previous step of each node
+involved. :func:`nearest` follows these edges, closest causes first.
 
-A *step* is what a node does in one callback: the event that it reacts to, and everything that it does then. A step that
-only repeats an earlier one, with nothing new in between, explains nothing: of a hundred equal heartbeats the first one
-counts, and what led to it (:class:`News`).
+A *step* is one callback of a node: the event that triggers it, and everything that the node does in response. A step
+that only repeats an earlier one, with nothing new in between, explains nothing. Of a hundred identical heartbeats, only
+the first one and its causes are shown (:class:`News`).
 """
 
 from __future__ import annotations
@@ -20,92 +21,96 @@ from gostore.core.events import Event
 from gostore.trace import Causality
 
 REACTIONS: Final = frozenset({"recv", "request", "node_started"})
-"""Events that begin a step."""
+"""Kinds of events that begin a new step (callback) of a node."""
 
 PAUSE_S: Final = 1e-4
-"""A longer time between two events of a node: a timer has fired, which is no event."""
+"""A gap of more than this many seconds between two events of a node begins a new step. It means that a timer fired, for
+which no event is recorded.
+"""
 
 TELLING: Final = frozenset({"reply", "deliver", "saved", "note", "node_failed", "drop"})
-"""What explains a step, whether or not anything followed from it."""
+"""Kinds of events that are always shown with their step, even if they caused no further events."""
 
 WAY_EACH: Final = 8
-"""Messages between two facts that are shown at least, as far as there are so many."""
+"""Baseline allowance of events for each part of an explanation: the effects of a request, or the lost messages."""
 
 
 def explaining(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
-    """The ``facts``, how one led to the next, and their nearest causes, in causal stamp order.
+    """Return the ``facts``, the message paths between them and their nearest causes, in causal stamp order.
 
-    ``most`` events, or more if the first two parts need them. Of a request, which is among the facts because it was not
-    answered, also what became of it. Messages that were lost are among these.
+    The result has about ``most`` events, or more if the facts and paths need them. A request is among the facts if it
+    was not answered, so its effects are included too. So are the relevant lost messages.
     """
     facts = sorted(facts, key=causality.position)
     news = News(causality)
-    found = {causality.position(event): event for fact in facts for event in (fact, step(causality, fact)[0])}
+    selected = {causality.position(event): event for fact in facts for event in (fact, step(causality, fact)[0])}
 
     def add(events: Iterable[Event]) -> None:
-        found.update((causality.position(event), event) for event in events)
+        selected.update((causality.position(event), event) for event in events)
 
-    about = list(facts)
-    led: list[set[int]] = []  # for each fact, the earlier ones that led to it
-    for place, fact in enumerate(facts):
-        led.append(set())
-        for other in reversed(range(place)):
-            if other not in led[place] and (way := _way(causality, facts[other], fact)):
-                add(way)
-                led[place] |= {other} | led[other]
+    roots = list(facts)
+    predecessors: list[set[int]] = []  # for each fact, the indexes of the earlier facts that led to it
+    for index, fact in enumerate(facts):
+        predecessors.append(set())
+        for other in reversed(range(index)):
+            if other not in predecessors[index] and (path := _message_path(causality, facts[other], fact)):
+                add(path)
+                predecessors[index] |= {other} | predecessors[other]
         if fact.kind == "request":
-            followed = _followed(causality, fact, max(most // (2 * len(facts)), WAY_EACH))
-            about += followed
+            followed = _request_effects(causality, fact, max(most // (2 * len(facts)), WAY_EACH))
+            roots += followed
             add(followed)
-    add(_lost_between(causality, facts, list(found.values()))[:WAY_EACH])
-    add(nearest(causality, about, most - len(found), news, found))
-    ends = max(event.time_s for event in found.values())
-    sent = {event.id for event in found.values() if event.kind == "send"}
+    add(_lost_between(causality, facts, list(selected.values()))[:WAY_EACH])
+    add(nearest(causality, roots, most - len(selected), news, selected))
+    end_s = max(event.time_s for event in selected.values())
+    sent = {event.id for event in selected.values() if event.kind == "send"}
     lost = [
-        event for event in causality.events if event.kind == "drop" and event.cause in sent and event.time_s <= ends
+        event for event in causality.events if event.kind == "drop" and event.cause in sent and event.time_s <= end_s
     ]
     add(lost[: max(most // 4, WAY_EACH)])
-    return [found[place] for place in sorted(found)]
+    return [selected[index] for index in sorted(selected)]
 
 
-def _followed(causality: Causality, request: Event, most: int) -> list[Event]:
-    """What became of a request: at once, or when the node's next timer had expired."""
-    found = consequences(causality, request, most)
-    if any(event.kind in ("send", "reply") for event in found):
-        return found
-    own = [event for event in causality.events[causality.position(request) :] if event.node == request.node]
-    later = next((one for one in steps_of(own) if one[0].kind == "send"), None)
-    return found if later is None else [*found, *later[:most], *consequences(causality, later[0], most)]
+def _request_effects(causality: Causality, request: Event, most: int) -> list[Event]:
+    """Return the effects of a request. If it sent nothing at once, include those of the node's next timer."""
+    effects = consequences(causality, request, most)
+    if any(event.kind in ("send", "reply") for event in effects):
+        return effects
+    node_events = [event for event in causality.events[causality.position(request) :] if event.node == request.node]
+    timer_step = next((candidate for candidate in steps_of(node_events) if candidate[0].kind == "send"), None)
+    return (
+        effects if timer_step is None else [*effects, *timer_step[:most], *consequences(causality, timer_step[0], most)]
+    )
 
 
-def _way(causality: Causality, first: Event, last: Event) -> list[Event]:
-    """The sends and arrivals by which one event led to another, in as few messages as possible; empty if it did not."""
+def _message_path(causality: Causality, first: Event, last: Event) -> list[Event]:
+    """Return the sends and receives on the shortest message path from ``first`` to ``last``; empty if there is none."""
     start, end = causality.position(first), causality.position(last)
     after: dict[int, int] = {}
     waiting = deque([(end, end)])
     while waiting and start not in after:
-        place, next_one = waiting.popleft()
-        if place < start or place in after:
+        position, successor = waiting.popleft()
+        if position < start or position in after:
             continue
-        after[place] = next_one
-        event = causality.events[place]
+        after[position] = successor
+        event = causality.events[position]
         if (cause := causality.cause(event)) is not None:
-            waiting.append((causality.position(cause), place))
+            waiting.append((causality.position(cause), position))
         if (before := causality.before(event)) is not None:
-            waiting.appendleft((causality.position(before), place))
+            waiting.appendleft((causality.position(before), position))
     if start not in after:
         return []
-    way, place = [first], start
-    while place != end:
-        before, place = causality.events[place], after[place]
-        if causality.events[place].node != before.node:
-            way += [before, causality.events[place]]
-    return [*way, last]
+    path, position = [first], start
+    while position != end:
+        before, position = causality.events[position], after[position]
+        if causality.events[position].node != before.node:
+            path += [before, causality.events[position]]
+    return [*path, last]
 
 
-def _lost_between(causality: Causality, facts: Sequence[Event], found: Sequence[Event]) -> list[Event]:
-    """Messages among the nodes of ``found`` that were lost while the failure came about, with their losses."""
-    nodes = {event.node for event in found}
+def _lost_between(causality: Causality, facts: Sequence[Event], selected: Sequence[Event]) -> list[Event]:
+    """Return the sends and drops of messages lost among the nodes of ``selected`` between the first and last fact."""
+    nodes = {event.node for event in selected}
     begin, end = facts[0].time_s, facts[-1].time_s
     pairs = []
     for event in causality.events:
@@ -117,11 +122,14 @@ def _lost_between(causality: Causality, facts: Sequence[Event], found: Sequence[
 
 
 class News:
-    """Of each node the steps that were new: no repetition of an earlier one with nothing new in between."""
+    """An index of each node's novel steps, used to skip repetitions such as heartbeats in an explanation.
+
+    A step is novel unless it repeats an earlier step of its node with no novel step in between.
+    """
 
     def __init__(self, causality: Causality) -> None:
         self._before: dict[int, int] = {}
-        """Position of an event -> that of the last event of the latest new step before its own."""
+        """Maps an event's position to that of the last event of the node's previous novel step, or to -1."""
         nodes: dict[str, list[Event]] = {}
         for event in causality.events:
             nodes.setdefault(event.node, []).append(event)
@@ -132,38 +140,38 @@ class News:
         latest = -1
         new_at = 0
         seen: dict[tuple[object, ...], int] = {}
-        for number, one in enumerate(steps_of(events), 1):
-            for event in one:
+        for number, step_events in enumerate(steps_of(events), 1):
+            for event in step_events:
                 self._before[causality.position(event)] = latest
-            kinds = [event.kind for event in one]
+            kinds = [event.kind for event in step_events]
             if kinds == ["request", "reply"]:
-                continue  # it changed nothing, as far as others can see
-            what = tuple(_said(causality, event) for event in one)
-            if None in what or seen.get(what, 0) < new_at or what not in seen:
+                continue  # a purely local request has no effect that other nodes can see
+            signature = tuple(_message_key(causality, event) for event in step_events)
+            if None in signature or seen.get(signature, 0) < new_at or signature not in seen:
                 new_at = number
-                latest = causality.position(one[-1])
-            seen[what] = number
+                latest = causality.position(step_events[-1])
+            seen[signature] = number
 
     def before(self, causality: Causality, event: Event) -> Event | None:
-        """The last event of the latest step before that of ``event`` that told its node something."""
-        place = self._before[causality.position(event)]
-        return None if place < 0 else causality.events[place]
+        """Return the last event of the node's latest novel step before the step of ``event``, or None."""
+        position = self._before[causality.position(event)]
+        return None if position < 0 else causality.events[position]
 
 
 def steps_of(events: Sequence[Event]) -> Iterator[list[Event]]:
-    """The events of one node, step by step."""
-    one: list[Event] = []
+    """Split the events of one node into steps, one for each callback."""
+    current: list[Event] = []
     for event in events:
-        if one and (event.kind in REACTIONS or event.time_s - one[-1].time_s > PAUSE_S):
-            yield one
-            one = []
-        one.append(event)
-    if one:
-        yield one
+        if current and (event.kind in REACTIONS or event.time_s - current[-1].time_s > PAUSE_S):
+            yield current
+            current = []
+        current.append(event)
+    if current:
+        yield current
 
 
-def _said(causality: Causality, event: Event) -> object:
-    """What an event of a user's protocol tells its node or others; None for what is always new."""
+def _message_key(causality: Causality, event: Event) -> object:
+    """Return a key for recognizing a repeated protocol message, or None for an event that always counts as novel."""
     message = causality.cause(event) if event.kind in ("recv", "drop") else event
     if message is None or message.kind != "send" or "content" not in message.data:
         return None
@@ -173,23 +181,26 @@ def _said(causality: Causality, event: Event) -> object:
 def nearest(
     causality: Causality, events: Sequence[Event], most: int, news: News, known: dict[int, Event] | None = None
 ) -> list[Event]:
-    """``events`` and their nearest causes, in causal stamp order. ``most``: how many that are not ``known``."""
-    found: dict[int, Event] = {}
+    """Return ``events`` and their nearest causes, in causal stamp order.
+
+    The result holds at most ``most`` events that are not already in ``known``.
+    """
+    selected: dict[int, Event] = {}
     known = known or {}
     heap: list[tuple[int, int]] = []
 
     def offer(event: Event, far: int) -> None:
-        place = causality.position(event)
-        if place not in found:
-            heapq.heappush(heap, (far, -place))
+        position = causality.position(event)
+        if position not in selected:
+            heapq.heappush(heap, (far, -position))
 
     for event in events:
         offer(event, 0)
-    while heap and len(found.keys() - known.keys()) < most:
-        far, place = heapq.heappop(heap)
-        if -place in found:
+    while heap and len(selected.keys() - known.keys()) < most:
+        far, position = heapq.heappop(heap)
+        if -position in selected:
             continue
-        event = found[-place] = causality.events[-place]
+        event = selected[-position] = causality.events[-position]
         if (cause := causality.cause(event)) is not None:
             offer(cause, far)
         begin = step(causality, event)[0]
@@ -199,28 +210,31 @@ def nearest(
             earlier = step(causality, last)
             for other in earlier[:1] + [other for other in earlier[1:] if other.kind in TELLING]:
                 offer(other, far + 1)
-    return [found[place] for place in sorted(found)]
+    return [selected[position] for position in sorted(selected)]
 
 
 def step(causality: Causality, event: Event) -> list[Event]:
-    """The events of its step up to this one."""
-    found = [event]
-    while found[-1].kind not in REACTIONS:
-        before = causality.before(found[-1])
+    """Return the events of the step (callback) that contains ``event``, up to and including ``event``."""
+    events = [event]
+    while events[-1].kind not in REACTIONS:
+        before = causality.before(events[-1])
         if before is None or event.time_s - before.time_s > PAUSE_S:
             break
-        found.append(before)
-    return found[::-1]
+        events.append(before)
+    return events[::-1]
 
 
 def consequences(causality: Causality, event: Event, most: int) -> list[Event]:
-    """What followed from an event, in causal stamp order, up to ``most`` events: messages, and what they led to."""
-    found = {causality.position(event): event}
+    """Return up to ``most`` events that ``event`` caused, directly or through messages, in causal stamp order."""
+    effects = {causality.position(event): event}
     for later in causality.events[causality.position(event) + 1 :]:
         before, cause = causality.before(later), causality.cause(later)
-        same = later.kind not in REACTIONS and before is not None and later.time_s - before.time_s <= PAUSE_S
-        if any(other is not None and causality.position(other) in found for other in (cause, before if same else None)):
-            found[causality.position(later)] = later
-            if len(found) > most:
+        same_step = later.kind not in REACTIONS and before is not None and later.time_s - before.time_s <= PAUSE_S
+        if any(
+            other is not None and causality.position(other) in effects
+            for other in (cause, before if same_step else None)
+        ):
+            effects[causality.position(later)] = later
+            if len(effects) > most:
                 break
-    return list(found.values())[1:]
+    return list(effects.values())[1:]

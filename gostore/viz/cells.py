@@ -1,4 +1,4 @@
-"""Whether a cell of the notebook runs: a kernel then hears nothing of its pages, as its answers come between cells."""
+"""Tracks whether a notebook cell is running. While one is, the kernel receives no messages from the front end."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from typing import Any
 
 
 class Cells:
-    """Calls ``changed`` when a cell begins or ends, until :meth:`close`; outside a notebook nothing ever runs."""
+    """Tracks whether the kernel is running a cell, and calls ``changed`` whenever a cell starts or finishes.
+
+    Outside a notebook, ``running`` is always false. :meth:`close` stops the tracking.
+    """
 
     def __init__(self, changed: Callable[[], None]) -> None:
         self.running = False
@@ -31,7 +34,7 @@ class Cells:
         self._changed()
 
     def close(self) -> None:
-        """Safe to call twice."""
+        """Unregister from IPython's cell events. Calling it again has no effect."""
         events, self._events = self._events, None
         if events is not None:
             events.unregister("pre_run_cell", self._begin)

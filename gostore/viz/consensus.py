@@ -1,8 +1,8 @@
-"""The panel of the consensus groups: who leads in which term, and where every replica's log is.
+"""Builds the live view's Raft panel: the leader and term of each group, and the log position of each replica.
 
-Pure: the snapshot's ``groups`` go in, words and numbers ready to be drawn come out. A row is a group, a cell in it one
-of its replicas. A cell's bar is full when the replica has all that is committed; what is missing shortens it by its
-logarithm, because one entry behind and ten thousand behind both have to be seen.
+The functions are pure: they convert a snapshot's ``groups`` to labels and numbers that are ready to draw. Each row is a
+group, and each cell in it is a replica. A cell's bar is full when the replica has all committed entries. The bar
+shrinks with the logarithm of the lag, so that a lag of one entry and a lag of ten thousand are both visible.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 GROUPS_MAX: Final = 128
-"""Rows of the panel; more are counted only."""
+"""Maximum number of Raft groups that the panel shows. Further groups are only counted."""
 LAG_FULL: Final = 10_000
-"""Entries behind at which nothing is left of a bar."""
+"""The lag, in log entries, at which a replica's bar is empty."""
 NAMED_MAX: Final = 3
-"""Groups in trouble that are named in the headline."""
+"""Maximum number of unhealthy groups that the panel's headline lists by name."""
 
 _WORDS: Final = {"election": "election", "leaderless": "no leader", "no quorum": "no quorum", "unknown": "unknown"}
 _TROUBLE: Final = ("no quorum", "election", "leaderless")
@@ -26,17 +26,21 @@ Group = Mapping[str, Any]
 
 
 def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str, Any]:
-    """``{"words", "trouble", "note", "rows"}`` of the snapshot's groups; ``nodes`` in launch order.
+    """Return the data of the Raft panel, ``{"words", "trouble", "note", "rows"}``, for the snapshot ``about``.
 
-    A row is ``{"id", "look", "word", "leader", "term", "commit", "title", "cells"}``: ``look`` the group's state,
-    ``word`` the leader's name or what is said in its place; ``committed`` and ``last`` are indices. A cell is ``{"id",
-    "look", "member", "fill", "text", "installed", "last", "vote", "timer", "title"}``: ``look`` one of ``leader``,
-    ``follower``, ``probe``, ``snapshot`` (``fill`` is then the part that has arrived), ``stands``, ``deposed``,
-    ``gone``; ``member`` one of ``voter``, ``learner``, ``leaving``.
+    ``nodes`` lists the node names in launch order.
+
+    A row is ``{"id", "look", "word", "leader", "term", "commit", "committed", "last", "title", "cells"}``. ``look`` is
+    the group's state, ``word`` is the leader's name or a label that replaces it, and ``committed`` and ``last`` are log
+    indices.
+
+    A cell is ``{"id", "look", "member", "fill", "text", "installed", "last", "vote", "timer", "title"}``. ``look`` is
+    ``leader``, ``follower``, ``probe``, ``snapshot`` (``fill`` is then the fraction transferred), ``stands`` (a
+    candidate), ``deposed`` or ``gone``. ``member`` is ``voter``, ``learner`` or ``leaving``.
     """
     groups: Sequence[Group] = about.get("groups") or ()
     if not groups:
-        return {"words": "", "trouble": "", "note": "nothing is known of consensus groups", "rows": []}
+        return {"words": "", "trouble": "", "note": "no data on consensus groups", "rows": []}
     order = {name: i for i, name in enumerate(nodes)}
     return {
         "words": _headline(groups),
@@ -47,7 +51,7 @@ def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str,
 
 
 def terms_led(groups: Sequence[Group], node: str) -> str:
-    """The groups that a node leads, by their terms: ``term 2: masters, shards 0, 4 · term 3: shard 5``."""
+    """List the groups that a node leads, by term: ``term 2: masters, shards 0, 4 · term 3: shard 5``."""
     by_term: dict[int, list[str]] = {}
     for group in groups:
         if group["leader"] == node:
@@ -56,12 +60,15 @@ def terms_led(groups: Sequence[Group], node: str) -> str:
 
 
 def electing(groups: Sequence[Group]) -> int:
-    """How many groups have nobody who leads."""
+    """Return the number of Raft groups that have no leader."""
     return sum(group["state"] in _TROUBLE for group in groups)
 
 
 def lone(about: Mapping[str, Any], nodes: int) -> list[str]:
-    """The groups that are lost with the one node that decides in them; none where one copy is all that is wanted."""
+    """Return the names of the Raft groups that have a single voter, and so cannot survive its loss.
+
+    The result is empty if the cluster has only one node or is configured for one replica.
+    """
     if about.get("replicas") == 1 or nodes < 2:
         return []
     return [group["name"] for group in about.get("groups") or () if group.get("decides_alone")]
@@ -86,8 +93,8 @@ def _headline(groups: Sequence[Group]) -> str:
 
 
 def _trouble(groups: Sequence[Group], alone: Sequence[str]) -> str:
-    found = [(_WORDS[state], [group["name"] for group in groups if group["state"] == state]) for state in _TROUBLE]
-    return " · ".join(f"{word}: {few(names)}" for word, names in [*found, ("one voter", alone)] if names)
+    by_state = [(_WORDS[state], [group["name"] for group in groups if group["state"] == state]) for state in _TROUBLE]
+    return " · ".join(f"{word}: {few(names)}" for word, names in [*by_state, ("one voter", alone)] if names)
 
 
 def few(names: Sequence[str]) -> str:
@@ -101,9 +108,9 @@ def _note(about: Mapping[str, Any], groups: Sequence[Group]) -> str:
     if policy is None or policy == "raft":
         return ""
     if policy == "primary_backup":
-        return "shards: primary_backup, which asks no majority before a read"
+        return "shards: primary_backup, which reads without checking a quorum"
     if policy in kinds:
-        return f"shards: {policy}, no consensus; its generations stand for terms"
+        return f"shards: {policy}, no consensus; its generations are shown as terms"
     return f"shards: {policy}, which has no leaders and no terms"
 
 
@@ -164,7 +171,7 @@ def _cell(name: str, replica: Mapping[str, Any], group: Group) -> dict[str, Any]
 
 
 def _short(count: float) -> str:
-    """At most four characters, for they stand on the bar: ``812``, ``1.2k``, ``34M``."""
+    """Format a count in at most four characters, to fit on a bar: ``812``, ``1.2k``, ``34M``."""
     for unit in ("", "k", "M"):
         if count < 1000:
             return f"{int(count)}{unit}" if not unit or count >= 10 else f"{int(count * 10) / 10}{unit}"
@@ -179,7 +186,7 @@ def _look(name: str, replica: Mapping[str, Any], group: Group) -> str:
     if name == group["leader"]:
         return "leader"
     if _transfer(replica) is not None:
-        return "snapshot"  # also of one that loses patience meanwhile
+        return "snapshot"  # even if the replica times out and becomes a candidate during the transfer
     if role in _STANDING and not replica["stale"]:
         return "stands"
     if role == "leader" and not replica["stale"]:
@@ -190,12 +197,12 @@ def _look(name: str, replica: Mapping[str, Any], group: Group) -> str:
 def _member(name: str, replica: Mapping[str, Any], group: Group) -> str:
     if name in group["learners"]:
         return "learner"
-    # During a change both majorities decide: who is only in the old one is about to leave.
+    # During joint consensus both configurations vote. A replica that is only in the old one is about to leave.
     return "voter" if replica["member"] and name in group["voters"] else "leaving"
 
 
 def _transfer(replica: Mapping[str, Any]) -> float | None:
-    """The part of a snapshot that has arrived, 0 to 1; ``None``: none is on its way."""
+    """Return the fraction (0 to 1) of a snapshot that a replica has been sent, or None if no transfer is running."""
     if "sent_bytes" not in replica or replica["down"]:
         return None
     return float(min(replica["sent_bytes"] / max(replica["size_bytes"], 1), 1.0))
@@ -204,7 +211,7 @@ def _transfer(replica: Mapping[str, Any]) -> float | None:
 _LOOKS: Final = {
     "leader": "leads",
     "follower": "follows",
-    "probe": "follows; the leader does not know yet where their logs meet",
+    "probe": "follows; the leader is still probing for the last matching log entry",
     "stands": "stands for election",
     "deposed": "still thinks that it leads",
     "gone": "does not answer",
@@ -214,7 +221,7 @@ _LOOKS: Final = {
 def _about_cell(name: str, replica: Mapping[str, Any], look: str, lag: int | None) -> str:
     if look == "snapshot":
         sent, whole = replica.get("sent_bytes", 0), replica.get("size_bytes", 0)
-        words = [f"{name} is sent a snapshot, {sent / 1000:,.0f} of about {whole / 1000:,.0f} kB"]
+        words = [f"{name} is receiving a snapshot, {sent / 1000:,.0f} of about {whole / 1000:,.0f} kB"]
     else:
         words = [f"{name} {_LOOKS[look]}"]
     if replica["last"] is not None:

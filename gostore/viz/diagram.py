@@ -1,4 +1,4 @@
-"""A space-time diagram in a notebook: an image that stays, which the front end makes clickable while a kernel runs."""
+"""The notebook widget of a space-time diagram: a static image that is clickable while a kernel is running."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 class Diagram(Placed):
-    """Shows what led to the event that the reader clicks on. ``pasts``: for each row the rows before it in cause."""
+    """A space-time diagram widget that highlights the causal past of the event that the reader clicks on.
+
+    ``pasts`` lists, for each row, the rows in its causal past.
+    """
 
     _esm = small(HOME / "past.js")
     _css = (HOME / "past.css").read_text(encoding="utf-8")
@@ -26,9 +29,9 @@ class Diagram(Placed):
     def __init__(self, diagram: SpaceTime) -> None:
         self._diagram = diagram
         svg = diagram.svg()
-        # The same run has the same output.
-        place = hashlib.sha256(svg.encode()).hexdigest()[:16]
-        super().__init__(place=place, svg=svg, pasts=[list(past) for past in diagram.pasts])
+        # Derive the id from the content, so that the same run gives the same cell output.
+        view_id = hashlib.sha256(svg.encode()).hexdigest()[:16]
+        super().__init__(place=view_id, svg=svg, pasts=[list(past) for past in diagram.pasts])
 
     def still(self) -> str:
         return live_image(self.place, self.svg, f"{self._diagram.title}. {self._diagram.note}")

@@ -1,4 +1,4 @@
-"""A fault in words, wherever it is told."""
+"""Descriptions of injected faults, shared by the live view and the space-time diagrams."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from gostore.viz.scene import size
 
 
 def fault_words(data: Mapping[str, Any]) -> str:
-    """``data``: of a ``fault`` event: "messages to n3 take 0.5 s longer"."""
+    """Describe a ``fault`` event, given its data. An example is "messages to n3 take 0.5 s longer"."""
     kind, arguments = str(data["fault"]), data.get("arguments") or {}
     if (words := _WORDS.get(kind)) is not None:
         return words(arguments)
@@ -26,13 +26,13 @@ def _partition(arguments: Mapping[str, Any]) -> str:
 
 def _isolate(arguments: Mapping[str, Any]) -> str:
     node = arguments["node"]
-    said = {"out": f"no message leaves {node}", "in": f"no message reaches {node}"}
-    return said.get(str(arguments.get("direction")), f"{node} is cut off")
+    by_direction = {"out": f"no message leaves {node}", "in": f"no message reaches {node}"}
+    return by_direction.get(str(arguments.get("direction")), f"{node} is cut off")
 
 
 def _heal(arguments: Mapping[str, Any]) -> str:
     if "node" in arguments:
-        return f"{arguments['node']} hears {arguments.get('peer') or 'all others'} again"
+        return f"{arguments['node']} receives from {arguments.get('peer') or 'all others'} again"
     return f"the {arguments['fault']} is over" if arguments.get("fault") else "the network is whole again"
 
 
@@ -75,12 +75,12 @@ def _slow_disk(arguments: Mapping[str, Any]) -> str:
 
 def _busy(arguments: Mapping[str, Any]) -> str:
     wait_s = arguments.get("wait_s", 0)
-    return f"{arguments['node']} " + (f"waits {wait_s:g} s for its processor" if wait_s else "has its processor again")
+    return f"{arguments['node']} " + (f"waits {wait_s:g} s for a CPU" if wait_s else "no longer waits for a CPU")
 
 
 def _full_disk(arguments: Mapping[str, Any]) -> str:
     free = arguments.get("free_bytes", 0)
-    state = "has room again" if free < 0 else f"has {size(free)} left" if free else "is full"
+    state = "has free space again" if free < 0 else f"has {size(free)} left" if free else "is full"
     return f"the disk of {arguments['node']} {state}"
 
 
@@ -92,8 +92,8 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     **{kind: _some(happens) for kind, happens in CHANCES.items()},
     "kill": lambda a: f"{a['node']} is killed",
     "restart": lambda a: f"{a['node']} starts again",
-    "pause": lambda a: f"{a['node']} stands still",
-    "resume": lambda a: f"{a['node']} goes on",
+    "pause": lambda a: f"{a['node']} is paused",
+    "resume": lambda a: f"{a['node']} is resumed",
     "power_cut": lambda a: f"{a['node']} loses its power",
     "skew": _skew,
     "slow_disk": _slow_disk,

@@ -1,4 +1,4 @@
-"""The picture with matplotlib: for papers, reports and places where only figures go."""
+"""Draws a cluster or a graph with matplotlib, for papers and reports."""
 
 from __future__ import annotations
 
@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 
 
 def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: str = "auto") -> Axes:
-    """Draw a snapshot or any networkx graph; returns the axes, with ``save("ring.pdf")`` (``.figure`` to resize).
+    """Draw a cluster snapshot or any networkx graph, and return the matplotlib axes.
 
-    A snapshot, and the graph made of one, is drawn as the token ring with its nodes; other graphs as
-    :func:`gostore.viz.scene.graph_picture` describes. Without ``ax`` a figure of 5 x 5 inches is made.
+    A snapshot, or a graph made from one, is drawn as the token ring with its nodes. Other graphs are drawn as
+    :func:`gostore.viz.scene.graph_picture` describes. Without ``ax``, a new figure of 5 x 5 inches is created; its axes
+    have ``save("ring.pdf")``, and ``.figure`` can be resized.
     """
     from matplotlib.transforms import Affine2D
 
@@ -29,7 +30,7 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
     is_cluster = "arcs" in graph.graph or isinstance(what, Mapping)
     picture = cluster_picture(graph) if is_cluster else graph_picture(graph, layout=layout)
     if ax is None:
-        # A figure of its own canvas, not pyplot's: nothing keeps it alive, and the axes show it.
+        # Bypass pyplot, which would keep the figure alive. The axes display the figure in a notebook.
         from matplotlib.backends.backend_agg import FigureCanvasAgg
         from matplotlib.figure import Figure
 
@@ -43,9 +44,10 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
     ax.set_xlim(-1.14, 1.14)
     ax.set_ylim(-1.14, 1.14)
     ax.set_title(" · ".join([picture["title"], *picture["facts"]]), fontsize=10, color=INK, loc="left")
-    ax.figure.canvas.figure.draw_without_rendering()  # how large the axes are decides how large the letters are
+    # run the layout first: the font size depends on the size of the axes
+    ax.figure.canvas.figure.draw_without_rendering()
     # The ring is the unit circle.
-    place = Affine2D().translate(-MIDDLE[0], -MIDDLE[1]).scale(2 / RING_PX, -2 / RING_PX) + ax.transData
+    transform = Affine2D().translate(-MIDDLE[0], -MIDDLE[1]).scale(2 / RING_PX, -2 / RING_PX) + ax.transData
     svg = svg_of({**picture, "title": ""}, ring_of(graph), stable=True, paper="none")
-    draw(ElementTree.fromstring(svg), ax, place)  # noqa: S314 - our own
+    draw(ElementTree.fromstring(svg), ax, transform)  # noqa: S314 - we generated this SVG
     return ax

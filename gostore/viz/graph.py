@@ -1,36 +1,42 @@
-"""A cluster as a networkx graph: what ``cluster.graph()`` returns and every picture is drawn from.
+"""Converts a cluster snapshot to a networkx graph. ``cluster.graph()`` returns it, and all views are drawn from it.
 
-The snapshot (``testbed.snapshot()``) is a plain dictionary of JSON values:
+The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
 
 ====================  ==================================================================================================
 ``name``              the cluster's name
-``time_s``            seconds since it was started, by the testbed's clock
-``started_ms``        wall clock at its start, milliseconds since 1970: places events in time
-``running``           false once it was stopped, and before its start; then ``begun`` is false, too
-``epoch``             of the newest view; ``master``: name or ``None``; ``replicas``, ``shards``: numbers;
-                      ``placement``: the name of the placement class; ``world``: ``processes`` or ``simulated``
-``nodes``             in launch order, each ``name``, ``state`` and, as far as known, ``alive``, ``paused``,
-                      ``suspect`` (who suspects it), ``stale``, ``roles``, ``epoch``, ``incarnation``, ``address``,
-                      ``rest``, ``pid``, ``shards`` (led), ``shards_held``, ``chunks``, ``bytes``, ``counters``
-                      (cumulative), ``life`` (what the testbed knows of its process)
-``arcs``              ``[start, end, owners]``: tokens as 16 hex digits, start <= token < end, preference list
-``replication``       the shards' policy: ``raft``, or a lesson; ``None`` while nobody has said
-``groups``            of consensus, ``masters`` first, then the shards by number; each ``name``, ``kind`` (``raft``,
-                      or the policy), ``state`` (``led``, ``election``: somebody stands, ``leaderless``: nobody yet,
-                      ``no quorum``: too few live, ``unknown``: nobody answers), ``leader``, ``term``, ``quiet``,
-                      ``last`` and ``committed`` (indices), ``voters``, ``learners``, ``outgoing``, ``decides_alone``
-                      (the only voter, or ``None``), and ``replicas``:
-                      node -> ``last`` (where its log ends, as the leader knows; ``None``: unknown), ``state`` (the
-                      leader's: ``probe``, ``replicate``, ``snapshot``, or ``None``), ``member``, ``down`` (dead or
-                      paused), ``stale`` (no answer), and, as far as it has said, ``role``, ``term``, ``applied``,
-                      ``snapshot`` (index of its latest), ``installed`` (how many came from a leader), ``vote`` (in this
-                      term), ``timer`` (seconds until it asks for votes, of how many; ``None``: none runs); while it is
-                      sent one, ``sent_bytes`` of about ``size_bytes``
-``links``             what is not an ordinary link: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
+``time_s``            seconds since the cluster started, on the testbed's clock
+``started_ms``        Unix time of the start in milliseconds; event times are shown relative to it
+``running``           false once the cluster has stopped, and before it starts (when ``begun`` is false too)
+``epoch``             the epoch of the newest membership view
+``master``            the master's name, or ``None``
+``replicas``          the number of replicas
+``shards``            the number of shards
+``placement``         the name of the placement class
+``world``             the backend, such as ``processes`` or ``simulated``
+``nodes``             in launch order; each has ``name``, ``state`` and, if known, ``alive``, ``paused``, ``suspect``
+                      (the nodes that suspect it), ``stale``, ``roles``, ``epoch``, ``incarnation``, ``address``,
+                      ``rest``, ``pid``, ``shards`` (those it leads), ``shards_held``, ``chunks``, ``bytes``,
+                      ``counters`` (cumulative) and ``life`` (the state of its process, as the testbed knows it)
+``arcs``              ``[start, end, owners]``: tokens as 16 hex digits, start <= token < end, and the preference list
+``replication``       the shards' replication policy: ``raft`` or a teaching mode; ``None`` until a node has reported it
+``groups``            the consensus groups, ``masters`` first, then the shards by number; see below
+``links``             the links with a fault: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
 ``repair``            ``active``, ``missing`` (chunks with too few copies), ``copied`` (since this repair began)
 ====================  ==================================================================================================
 
 Only ``name`` and the nodes' ``name`` and ``state`` are required.
+
+A group has ``name``, ``kind`` (``raft``, or the policy), ``state``, ``leader``, ``term``, ``quiet``, ``last`` and
+``committed`` (log indices), ``voters``, ``learners``, ``outgoing``, ``decides_alone`` (the only voter, or ``None``) and
+``replicas``. Its ``state`` is ``led``, ``election`` (there is a candidate), ``leaderless`` (no candidate yet),
+``no quorum`` (too few voters are alive) or ``unknown`` (no replica responds).
+
+A group's ``replicas`` maps each node to ``last`` (its last log index as known to the leader; ``None`` if unknown),
+``state`` (the leader's progress state for it: ``probe``, ``replicate``, ``snapshot`` or ``None``), ``member``, ``down``
+(dead or paused) and ``stale`` (it did not respond). If the replica has reported them, there are also ``role``,
+``term``, ``applied``, ``snapshot`` (the index of its latest snapshot), ``installed`` (the number of snapshots received
+from a leader), ``vote`` (in this term) and ``timer`` (seconds left and total length of its election timeout; ``None``
+if none is running). During a snapshot transfer, ``sent_bytes`` of about ``size_bytes`` have been sent.
 """
 
 from __future__ import annotations
@@ -48,11 +54,14 @@ if TYPE_CHECKING:
     import networkx as nx
 
 TOKENS: Final = 1 << 64
-"""Tokens are 64-bit: the ring has this many places."""
+"""Number of positions on the ring. Ring tokens are 64-bit integers."""
 
 
 class Drawn:
-    """A cluster ready to be drawn, read like a networkx graph but made without networkx, which not everybody has."""
+    """The graph of a cluster snapshot, with colours and positions for drawing.
+
+    It offers the part of networkx's interface that the views read, so they work without networkx installed.
+    """
 
     def __init__(self, snapshot: Mapping[str, Any]) -> None:
         self.graph = {key: value for key, value in snapshot.items() if key not in ("nodes", "links")}
@@ -62,12 +71,12 @@ class Drawn:
         self._edges: dict[tuple[str, str], dict[str, Any]] = {}
         nodes: Sequence[Mapping[str, Any]] = snapshot["nodes"]
         shares, pairs = _shares(snapshot.get("arcs", ()))
-        places = dict(zip(standing([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True))
+        positions = dict(zip(standing([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True))
         for node, (color, texture) in zip(nodes, identities(len(nodes)), strict=True):
             name = node["name"]
-            own = {key: value for key, value in node.items() if key != "name"}
-            drawn = {"color": color, "texture": texture, "pos": places[name], "look": LOOKS[moment.states[name]]}
-            self._nodes[name] = {**own, **drawn, "share": shares.get(name, 0.0)}
+            fields = {key: value for key, value in node.items() if key != "name"}
+            style = {"color": color, "texture": texture, "pos": positions[name], "look": LOOKS[moment.states[name]]}
+            self._nodes[name] = {**fields, **style, "share": shares.get(name, 0.0)}
         for (first, other), share in pairs.items():
             if first in self._nodes and other in self._nodes:
                 self._edges[first, other] = {"share": share}
@@ -90,17 +99,19 @@ class Drawn:
 
 
 def graph_of(snapshot: Mapping[str, Any], *, plain: bool = False) -> nx.DiGraph:
-    """The snapshot as a directed graph.
+    """Convert a cluster snapshot to a directed networkx graph.
 
-    Nodes carry the snapshot's fields and ``color`` (``#rrggbb``) with ``texture`` (a number: 0 is plain), ``pos`` (x, y
-    in -1..1, first node on top, clockwise, y downwards; the sides of a partition stand together), ``look`` (of
-    :data:`gostore.viz.moment.LOOKS`), ``share`` (of the tokens it owns first, 0..1). An edge a -> b carries ``share``:
-    of the tokens, those that a owns first and b replicates; and what the snapshot says of the link a -> b.
-    ``graph.graph`` carries everything else, and ``sides`` (:mod:`gostore.viz.sides`). Raises ``KeyError`` where a name
-    or state is missing.
+    Each node has the snapshot's fields and these attributes: ``color`` (``#rrggbb``); ``texture`` (a number, 0 for
+    none); ``pos`` (x, y in -1..1 with y downwards; the first node is at the top, the others follow clockwise, and the
+    nodes on one side of a partition are adjacent); ``look`` (a value of :data:`gostore.viz.moment.LOOKS`); and
+    ``share`` (the fraction of the ring of which it is the first owner, 0..1).
 
-    ``plain``: only numbers and texts, as ``networkx.write_graphml``, ``write_gexf`` and ``write_gml`` need them; then
-    ``x`` and ``y`` take the place of ``pos``.
+    An edge a -> b has the snapshot's data on the link a -> b, and ``share``: the fraction of the ring of which a is the
+    first owner and b a replica. ``graph.graph`` holds the rest of the snapshot, and ``sides``
+    (:mod:`gostore.viz.sides`). Raises ``KeyError`` if a name or state is missing.
+
+    If ``plain`` is true, all attributes are numbers or strings, as ``networkx.write_graphml``, ``write_gexf`` and
+    ``write_gml`` require; ``x`` and ``y`` then replace ``pos``.
     """
     import networkx as nx
 
@@ -115,32 +126,32 @@ def graph_of(snapshot: Mapping[str, Any], *, plain: bool = False) -> nx.DiGraph:
 
 
 def circle(count: int) -> list[tuple[float, float]]:
-    """``count`` places on the unit circle, the first on top, clockwise, with y downwards as screens have it."""
+    """Return ``count`` evenly spaced points on the unit circle, clockwise from the top, with y pointing down."""
     turns = [2 * math.pi * i / max(count, 1) for i in range(count)]
     return [(math.sin(turn), -math.cos(turn)) for turn in turns]
 
 
 def standing(names: Sequence[str], sides: Sequence[Side]) -> list[str]:
-    """The nodes clockwise from the top: in launch order, unless a partition needs another.
+    """Return the order in which to draw the nodes, clockwise from the top.
 
-    The nodes of a side stand beside each other, so that a wall can go round them. Nodes that are in no side, because
-    they are down or paused, may stand anywhere.
+    This is the launch order, unless the network is partitioned. The nodes of each side are then made adjacent, so that
+    one boundary can enclose them. Nodes that are down or paused belong to no side and keep their positions.
     """
     group_of = {name: i for i, side in enumerate(sides) for name in side.nodes}
     order = [name for name in names if name in group_of]
-    turns = sum(group_of[a] != group_of[b] for a, b in zip(order, order[1:] + order[:1], strict=True))
-    if turns <= len(sides):
+    boundaries = sum(group_of[a] != group_of[b] for a, b in zip(order, order[1:] + order[:1], strict=True))
+    if boundaries <= len(sides):
         return list(names)
     best: list[int] = []
-    stay = -1
+    unmoved_max = -1
     for first in range(len(sides)):
         turn = [*range(first, len(sides)), *range(first)]
-        row = [side for side in turn for _ in sides[side].nodes]
-        for start in range(len(row)):
-            turned = row[start:] + row[:start]
-            same = sum(side == group_of[name] for side, name in zip(turned, order, strict=True))
-            if same > stay:
-                best, stay = turned, same
+        layout = [side for side in turn for _ in sides[side].nodes]
+        for start in range(len(layout)):
+            rotated = layout[start:] + layout[:start]
+            unmoved = sum(side == group_of[name] for side, name in zip(rotated, order, strict=True))
+            if unmoved > unmoved_max:
+                best, unmoved_max = rotated, unmoved
     waiting = [[name for side, name in zip(best, order, strict=True) if group_of[name] == i != side]
                for i in range(len(sides))]  # fmt: skip
     moved = iter(
@@ -150,18 +161,18 @@ def standing(names: Sequence[str], sides: Sequence[Side]) -> list[str]:
 
 
 def turn_of(token: str) -> float:
-    """The place of a token (16 hex digits) on the ring: 0 at the top, clockwise, below 1."""
-    # 64 bits do not fit a float; the top 52 do, so that the last token does not round up to a full turn.
+    """Return the position of a ring token (16 hex digits) as a fraction of a clockwise turn from the top, below 1."""
+    # Use only the top 52 bits, which fit in a float, so that the last token does not round up to a full turn.
     return (int(token, 16) >> 12) / (1 << 52)
 
 
 def width_of(start: str, end: str) -> float:
-    """The part of the ring from one token to the next, 0 < width <= 1; equal tokens are the whole ring."""
+    """Return the fraction of the ring between two tokens, 0 < width <= 1. Equal tokens mean the whole ring."""
     return ((int(end, 16) - int(start, 16)) % TOKENS or TOKENS) / TOKENS
 
 
 def _shares(arcs: Iterable[Sequence[Any]]) -> tuple[dict[str, float], dict[tuple[str, str], float]]:
-    """Per node the part of the ring that it owns first, and per (first owner, replica) the part they share."""
+    """Return the fraction of the ring for each first owner, and for each pair (first owner, replica)."""
     shares: dict[str, float] = {}
     pairs: dict[tuple[str, str], float] = {}
     for start, end, owners in arcs:

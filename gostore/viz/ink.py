@@ -1,7 +1,7 @@
-"""How diagrams are coloured: by plain attributes, which every program reads, and by one rule for dark screens.
+"""Colours for SVG diagrams: presentation attributes that every renderer supports, plus a style sheet for dark mode.
 
-``ink("muted")`` gives an element its colour for paper and a class of the same name. In a browser that prefers dark, the
-style sheet of :func:`dark` replaces the colours; librsvg, CairoSVG and word processors ignore it.
+``ink("muted")`` gives an element its light colour and a CSS class of the same name. In a browser that prefers dark
+mode, the style sheet from :func:`dark` overrides the colours. librsvg, CairoSVG and word processors ignore it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import re
 from functools import cache
 from typing import Final
 
-# A class for each meaning; light, dark. Okabe and Ito's colours, the inks darker or lighter to be legible.
+# CSS class -> (light, dark) colour. Based on Okabe and Ito's palette, darkened or lightened for legibility.
 COLORS: Final = {
     "paper": ("#ffffff", "#14191f"),
     "ink": ("#1f2933", "#e6ebf0"),
@@ -42,25 +42,28 @@ _MORE: Final = {
     "dash": 'stroke-dasharray="4 4"',
     "dots": 'stroke-dasharray="1 4"',
 }
-"""Classes that are more than a colour."""
+"""Extra SVG attributes for the CSS classes that set a font or a dash pattern."""
 
 _COLOR_OF: Final = {"title": "ink", "name": "ink", "strong": "ink", "time": "muted", "said": "message"}
 
 
 _COLOURED: Final = re.compile(r"\x1b\[[0-9;:?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\\\)")
-"""What a terminal takes for a colour, a movement or a title."""
+"""Matches terminal escape sequences that set a colour, move the cursor or set the window title."""
 _UNPRINTABLE: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
-"""What no XML document may hold."""
+"""Matches the characters that are not allowed in an XML document."""
 
 
 def printable(text: str) -> str:
-    """Text of the user's without commands for terminals; other characters that no picture can hold become a mark."""
+    """Make user text safe for SVG: remove terminal escape sequences and replace characters that XML forbids."""
     return _UNPRINTABLE.sub("\N{REPLACEMENT CHARACTER}", _COLOURED.sub("", text))
 
 
 @cache
 def ink(look: str) -> str:
-    """The attributes of an element. ``look``: a colour, ``s-`` and a colour for lines, and what is in ``_MORE``."""
+    """Return the SVG attributes for an element with the space-separated CSS classes ``look``.
+
+    A class is the name of a fill colour, ``s-`` plus the name of a stroke colour, or a key of ``_MORE``.
+    """
     out = [f'class="{look}"']
     for word in look.split():
         color = _COLOR_OF.get(word, word)
@@ -74,7 +77,7 @@ def ink(look: str) -> str:
 
 @cache
 def dark(scope: str) -> str:
-    """The style sheet for readers who prefer dark; ``scope``: the class of the picture, as a page shares its styles."""
+    """Return the dark-mode style sheet, restricted to the CSS class ``scope`` because a page shares all styles."""
     colors = {name: pair[1] for name, pair in COLORS.items()}
     colors |= {name: colors[color] for name, color in _COLOR_OF.items()}
 
@@ -82,7 +85,7 @@ def dark(scope: str) -> str:
         fills = "".join(f"{where} .{name}{{fill:{color}}}" for name, color in colors.items())
         return fills + "".join(f"{where} .s-{name}{{stroke:{pair[1]}}}" for name, pair in COLORS.items())
 
-    # JupyterLab has a theme of its own, whatever the system prefers.
+    # JupyterLab's own theme takes precedence over the system's preference.
     alone = rules(f":is(:root.{scope},body:not([data-jp-theme-light]) .{scope})")
     themed = rules(f'body[data-jp-theme-light="false"] .{scope}')
     return f"@media(prefers-color-scheme:dark){{{alone}}}{themed}"

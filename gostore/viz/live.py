@@ -1,10 +1,10 @@
-"""What keeps a picture of a cluster up to date, without a widget: the notebook's view and the page of its own share it.
+"""The controller of the live view, shared by the notebook widget and the standalone web page.
 
-Theory of operation. Events arrive in the cluster's client thread and are only counted there (:mod:`.sampling`). Two
-threads of the view (:mod:`.pump`) do the rest: one sends what was counted, ten times a second at most; the other takes
-snapshots, at once after a change of state, and sets ``picture`` and ``ring``. Both carry the whole state: a page
-that is opened late, or reloaded, shows them and goes on from there. While nobody looks nothing is sent; what happened
-meanwhile is kept for a while and sent afterwards, so that it can be rewound.
+Theory of operation. Events arrive in the cluster's client thread, which only counts them (:mod:`gostore.viz.sampling`).
+Two threads of the view (:mod:`gostore.viz.pump`) do the rest. One sends the counts to the front end, at most ten times
+per second. The other takes snapshots, immediately after a state change, and sets ``picture`` and ``ring``. These two
+attributes hold the whole state, so a page that is opened late or reloaded can start from them. While no page is
+visible, nothing is sent. A bounded backlog of updates is kept and sent later, so that the user can rewind through it.
 """
 
 from __future__ import annotations
@@ -32,74 +32,85 @@ if TYPE_CHECKING:
     from gostore.viz.source import ViewSource
 
 UPDATE_S: Final = 0.1
-"""Between two messages to the front end while something happens: ten a second."""
+"""Seconds between two updates to the front end while the cluster is active."""
 QUIET_UPDATE_S: Final = 1.0
-"""The same while the nodes only ask each other whether they are alive."""
+"""Seconds between two updates to the front end while the only traffic is failure detection."""
 SNAPSHOT_S: Final = 1.0
-"""Between two snapshots; sooner after a change of state, but never without a rest of ``SNAPSHOT_REST_S``."""
+"""Seconds between two snapshots. A state change triggers one sooner, but never within ``SNAPSHOT_REST_S`` of the
+previous one.
+"""
 QUIET_SNAPSHOT_S: Final = 6.0
-"""The same in a quiet cluster, and while nobody looks."""
+"""Seconds between two snapshots while the cluster is idle."""
 SNAPSHOT_REST_S: Final = 0.2
 MARK_TEXT_MAX: Final = 1024
-"""Characters of a key or path that the front end may ask for."""
+"""Maximum length, in characters, of a key or path that the front end may ask to locate."""
 VIEWS_MAX: Final = 64
-"""Places on pages whose sight is remembered."""
+"""Maximum number of displayed copies of a view whose visibility is tracked."""
 MISSED_MAX: Final = 600
-"""Pictures and messages kept for who looks again: a minute or more of a busy cluster."""
+"""Maximum number of updates that are buffered while no page is visible. This covers a minute or more of a busy cluster.
+"""
 SIGHT_S: Final = 30.0
-"""A page that has said nothing for so long is gone: its browser has ended, or its laptop is closed."""
+"""A page that has not reported its visibility for this many seconds counts as gone, for example because the browser was
+closed or the laptop is asleep.
+"""
 ACTIONS: Final = ("kill", "restart", "cut", "heal")
-"""What the front end may do to nodes; only with a source that has ``faults``."""
+"""The fault actions that the front end may request. They require a source that has ``faults``."""
 
 
 class Live:
-    """The logic of a live view; subclasses supply ``picture``, ``ring``, ``send`` and ``send_state``."""
+    """Keeps the state of a live view up to date and handles messages from its front end.
+
+    Subclasses supply ``picture``, ``ring``, ``send`` and ``send_state``.
+    """
 
     picture: Any
     ring: Any
     send: Callable[..., None]
-    """Tell the pages something."""
+    """Sends a message to all pages that display the view."""
     send_state: Callable[..., None]
-    """Tell the pages ``picture`` and ``ring``."""
+    """Sends the current ``picture`` and ``ring`` to all pages that display the view."""
 
     def _prepare(self, source: ViewSource, update_s: float) -> None:
-        """Take the first snapshot. Raises what it raises."""
+        """Initialize the state and take the first snapshot. Errors from the snapshot propagate."""
         self._source = source
-        # Two locks, so that the client thread never waits for a drawing. Never take the second inside the first.
+        # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
+        # first.
         self._counting = threading.Lock()
         self._drawing = threading.RLock()
         self._sampler = Sampler()
         self._gauges = Gauges()
         self._mark: dict[str, Any] | None = None
-        self._asked: Callable[[], dict[str, Any]] | None = None
+        self._locator: Callable[[], dict[str, Any]] | None = None
         self._note = ""
         self._ended = False
-        self._sights: dict[str, tuple[bool, float]] = {}
-        """Place -> whether it is looked at, and when it said so."""
+        self._visibility: dict[str, tuple[bool, float]] = {}
+        """Maps the id of each displayed copy of the view to (whether it is visible, time of its last report)."""
         self._cell_s = time.monotonic()
-        """When a cell ran last: meanwhile the pages cannot say anything."""
+        """The time at which a cell last started or finished. Pages cannot report their visibility while a cell runs."""
         self._was_seen = True
         self._missed: deque[dict[str, Any]] = deque(maxlen=MISSED_MAX)
-        self._told: deque[Event] = deque(maxlen=EVENTS_MAX)
-        self._heard = 0
-        """Events that a "why?" may be about, so far."""
-        self._past, self._past_heard = Past(), -1
+        self._recent_events: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._event_count = 0
+        """A counter that grows with each event relevant to the "why?" explanations; it tells when to rebuild ``_past``.
+        """
+        self._past, self._past_event_count = Past(), -1
         self._quiet_s = 0.0
         self._update_s = update_s
-        self._snapshot = self._taken()
+        self._snapshot = self._take_snapshot()
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
         self._cells = Cells(self._on_cell)
         self._director = Director(source, self._draw)
 
     def _start(self) -> None:
-        """Follow the journal, and begin to send."""
-        with self._counting:  # what arrives meanwhile waits; an event that comes both ways is one line of the ticker
+        """Subscribe to the journal and start the threads that send updates."""
+        # new events wait for this lock; the ticker merges an event that is both replayed and delivered
+        with self._counting:
             self._unsubscribe: Callable[[], None] = self._source.journal.subscribe(self._on_event)
             for event in self._source.journal.recent(LINES_MAX, kinds=SHOWN):
                 self._sampler.ticker.add(event)
-            self._told.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS))
-            self._heard += 1
+            self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS))
+            self._event_count += 1
         self._draw()
         self._kept = words_in(self.picture)
         self._ticks = pump_of_view(self._tick, interval_s=self._update_s, name="gostore-view-ticks")
@@ -110,41 +121,42 @@ class Live:
         self._snapshots.start()
 
     def _keep(self) -> None:
-        """Keep the picture where it outlives the cluster; a page has no such place."""
+        """Hook that stores the current picture in the notebook's output. It does nothing for a web page."""
 
     @property
     def live(self) -> bool:
-        """False once the cluster stopped or the view was closed; the last picture stays."""
+        """Whether the view still updates. After the cluster stops or the view is closed, the last picture stays."""
         return not self._ended
 
     @property
     def seen(self) -> bool:
-        """Whether anybody looks: a page is in sight, in a visible tab and not paused, and has said so lately.
+        """Whether any page has recently reported that the view is on screen, in a visible tab and not paused.
 
-        While a cell runs the pages cannot say that they look, and are taken to; also until the first one has spoken.
+        The view also counts as visible while a cell is running, because pages cannot report then, and for a while
+        before the first page has reported.
         """
         if self._cells.running:
             return True
         since_s = time.monotonic() - SIGHT_S
-        if self._cell_s > since_s and not self._sights:
+        if self._cell_s > since_s and not self._visibility:
             return True
-        return any(seen and max(said_s, self._cell_s) > since_s for seen, said_s in self._sights.values())
+        return any(seen and max(reported_s, self._cell_s) > since_s for seen, reported_s in self._visibility.values())
 
     def show_key(self, key: str) -> None:
-        """Mark a key's token on the ring and light up its replicas. Raises what the cluster raises."""
-        self._ask(lambda: key_mark(key, self._source.locate_sync(key)))
+        """Mark a key's token on the ring and highlight its replicas. Errors from the cluster propagate."""
+        self._track_location(lambda: key_mark(key, self._source.locate_sync(key)))
 
     def show_file(self, path: str) -> None:
-        """Mark a file's entry and its chunks, and light up the replicas. Raises what the cluster raises."""
-        self._ask(lambda: file_mark(path, self._source.locate_file_sync(path)))
+        """Mark a file's entry and chunks on the ring and highlight the replicas. Errors from the cluster propagate."""
+        self._track_location(lambda: file_mark(path, self._source.locate_file_sync(path)))
 
     def show_nothing(self) -> None:
-        """Take the mark away."""
-        self._asked = None
+        """Remove the marker that :meth:`show_key` or :meth:`show_file` set."""
+        self._locator = None
         self._set_mark(None)
 
     def close(self) -> None:
-        """End the subscription and the threads. Safe to call twice."""
+        """Cancel the event subscription and stop the view's threads. Calling it again has no effect."""
         if hasattr(self, "_ticks"):
             self._director.close()
             self._end()
@@ -157,8 +169,8 @@ class Live:
         with self._counting:
             self._sampler.add(event)
             if event.kind in KINDS:
-                self._told.append(event)
-                self._heard += 1
+                self._recent_events.append(event)
+                self._event_count += 1
 
     # -- in the view's threads
 
@@ -176,21 +188,21 @@ class Live:
             with self._drawing:
                 snapshot = apply_states(self._snapshot, states)
                 if snapshot is not self._snapshot:
-                    # The rewind bar shows a picture at its time: this one is as late as its latest event.
+                    # The rewind bar positions each picture by its time, so advance it to that of the latest event.
                     self._snapshot = {**snapshot, "time_s": max(snapshot.get("time_s", 0.0), time_s)}
                     self._draw()
             self._snapshots.nudge()
         message = {"type": "tick", "pulses": pulses, "lines": lines, "time_s": time_s}
         if self.seen:
-            # Also when nothing happened: the front end tells a quiet cluster from a dead kernel by it.
+            # Send even if nothing happened, so that the front end can distinguish an idle cluster from a dead kernel.
             self.send(message)
         else:
             self._was_seen = False
             if not quiet:
                 self._missed.append(message)
 
-    def _taken(self) -> dict[str, Any]:
-        """A snapshot, with what only the testbed itself knows: whether a node was stopped or killed."""
+    def _take_snapshot(self) -> dict[str, Any]:
+        """Take a snapshot and add each node's process state (stopped, killed, ...), which only the testbed knows."""
         snapshot = self._source.snapshot_sync()
         life_of = getattr(self._source, "life_of", None)
         if life_of is None:
@@ -199,8 +211,8 @@ class Live:
         for node in snapshot["nodes"]:
             life = str(life_of(node["name"]))
             if life == "stopped" and node["state"] == "offline":
-                # A node that was shut down properly has "left". This one is only missing, for example because a laptop
-                # was closed. All that is known is whether it answers.
+                # A node that was shut down cleanly has the state "left". This one is only missing, for example because
+                # a laptop was closed. All that is known is whether it responds.
                 life = "running" if node["alive"] else ""
             nodes.append({**node, "life": life})
         return {**snapshot, "nodes": nodes}
@@ -208,22 +220,22 @@ class Live:
     def _refresh(self) -> None:
         self._snapshots.interval_s = QUIET_SNAPSHOT_S  # until something happens
         try:
-            snapshot, note = self._taken(), ""
-        except Exception as error:  # whatever it was: the view says so and tries again
+            snapshot, note = self._take_snapshot(), ""
+        except Exception as error:  # show any error in the view, and retry at the next refresh
             with self._drawing:
                 snapshot, note = self._snapshot, f"no answer: {str(error) or type(error).__name__}"
-        asked = self._asked
-        if asked is not None and _held(snapshot) != _held(self._snapshot):
+        locate = self._locator
+        if locate is not None and _data_placement(snapshot) != _data_placement(self._snapshot):
             with contextlib.suppress(*FAILS):
-                mark = asked()
+                mark = locate()
                 with self._drawing:
-                    self._mark = mark if self._asked is asked else self._mark
+                    self._mark = mark if self._locator is locate else self._mark
         with self._drawing:
             self._gauges.add(snapshot)
             self._snapshot, self._note = snapshot, note
             self._draw()
-            if (words := words_in(self.picture)) != self._kept:
-                self._kept = words
+            if (summary := words_in(self.picture)) != self._kept:
+                self._kept = summary
                 self._keep()
         if not snapshot.get("running", True):
             self._end()
@@ -232,7 +244,7 @@ class Live:
 
     def _end(self) -> None:
         if not self._ended:
-            self._tick()  # what has happened since the last one
+            self._tick()  # send the events since the last tick
         with self._drawing:
             if self._ended:
                 return
@@ -243,10 +255,10 @@ class Live:
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         graph = Drawn({**self._snapshot, "below": self._gauges.below})
-        if self._past_heard != self._heard:
+        if self._past_event_count != self._event_count:
             with self._counting:
-                told, self._past_heard = list(self._told), self._heard
-            self._past = Past(told, started_ms=self._snapshot.get("started_ms") or 0)
+                events, self._past_event_count = list(self._recent_events), self._event_count
+            self._past = Past(events, started_ms=self._snapshot.get("started_ms") or 0)
         picture = cluster_picture(graph, self._past)
         with self._counting:
             picture = with_traffic(picture, self._gauges, self._sampler.ticker)
@@ -263,7 +275,7 @@ class Live:
         return picture, ring_of(graph)
 
     def _draw(self) -> None:
-        """Set the state; one thread at a time, so that an older picture never replaces a newer one."""
+        """Rebuild ``picture`` and ``ring``. A lock ensures that an older picture never replaces a newer one."""
         with self._drawing:
             picture, ring = self._drawn()
             if ring != self.ring:
@@ -274,17 +286,17 @@ class Live:
 
     # -- from the front end, in the kernel's thread
 
-    def _look(self, view: str, seen: bool) -> None:
-        self._sights.pop(view, None)
-        if len(self._sights) < VIEWS_MAX:
-            self._sights[view] = seen, time.monotonic()
-        self._looks()
+    def _set_visibility(self, view: str, seen: bool) -> None:
+        self._visibility.pop(view, None)
+        if len(self._visibility) < VIEWS_MAX:
+            self._visibility[view] = seen, time.monotonic()
+        self._on_visibility_change()
 
     def _on_cell(self) -> None:
         self._cell_s = time.monotonic()
-        self._looks()
+        self._on_visibility_change()
 
-    def _looks(self) -> None:
+    def _on_visibility_change(self) -> None:
         before, self._was_seen = self._was_seen, self.seen
         if self._was_seen and not before:
             missed = list(self._missed)
@@ -295,10 +307,10 @@ class Live:
             self._snapshots.nudge()
 
     def receive(self, content: Any) -> None:
-        """A message of a page."""
+        """Handle a message from the front end: a visibility report, a lookup, a demo command or a fault action."""
         match content:
             case {"type": "sight"}:
-                self._look(str(content.get("view"))[:64], content.get("seen") is True)
+                self._set_visibility(str(content.get("view"))[:64], content.get("seen") is True)
             case {"type": "locate"}:
                 self._locate(str(content.get("text", "")).strip()[:MARK_TEXT_MAX])
             case {"type": "scene"}:
@@ -307,15 +319,15 @@ class Live:
                 self._act(str(content.get("what")), str(content.get("node")))
 
     def _act(self, what: str, node: str) -> None:
-        """Do to a node what somebody clicked; in a thread, as a restart takes seconds."""
+        """Apply the fault action that the user clicked. A real cluster needs a thread, as a restart takes seconds."""
         faults = getattr(self._source, "faults", None)
         if faults is None or what not in ACTIONS:
             return
-        word = {"cut": "isolate"}.get(what, what)
+        fault = {"cut": "isolate"}.get(what, what)
 
         def act() -> None:
             try:
-                getattr(faults, f"{word}_sync")(*([] if what == "heal" else [node]))
+                getattr(faults, f"{fault}_sync")(*([] if what == "heal" else [node]))
                 self.send({"type": "done", "what": what, "node": node, "error": ""})
             except FAILS as error:
                 self.send({"type": "done", "what": what, "node": node, "error": str(error)})
@@ -346,12 +358,12 @@ class Live:
             else:
                 self.show_key(text)
         except FAILS as error:
-            self._asked = None
+            self._locator = None
             self._set_mark({"name": text, "error": str(error)})
 
-    def _ask(self, ask: Callable[[], dict[str, Any]]) -> None:
+    def _track_location(self, ask: Callable[[], dict[str, Any]]) -> None:
         mark = ask()
-        self._asked = ask
+        self._locator = ask
         self._set_mark(mark)
 
     def _set_mark(self, mark: dict[str, Any] | None) -> None:
@@ -360,7 +372,7 @@ class Live:
             self._draw()
 
 
-def _held(snapshot: Mapping[str, Any]) -> list[Any]:
-    """What changes when data have moved: the ring, repair, and what each node holds."""
+def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:
+    """Return the parts of a snapshot that change when data moves: the ring, repair, and each node's chunk count."""
     nodes = [[node["name"], node.get("alive"), node.get("chunks")] for node in snapshot["nodes"]]
     return [snapshot.get("arcs"), snapshot.get("repair"), nodes]

@@ -1,4 +1,4 @@
-"""Where a key or a file is, as the picture marks it. Pure: what the cluster has answered goes in."""
+"""Pure functions that turn the result of locating a key or a file into a marker on the live view's ring."""
 
 from __future__ import annotations
 
@@ -10,19 +10,22 @@ from gostore.viz.story import names_of
 
 CHUNKS_MARKED_MAX: Final = 64
 NAME_SIZE_MAX: Final = 40
-"""Characters of a key or path in the answer."""
+"""Maximum number of characters of a key or path that the marker's caption shows."""
 
 Mark = dict[str, Any]
 
 
 def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
-    """A key's place: ``{"name", "owners", "ticks": [{"turn", "owners", "main"}]}``."""
+    """Return the ring marker ``{"name", "owners", "ticks": [{"turn", "owners", "main"}]}`` for a located key."""
     owners = list(found["owners"])
     return {"name": key, "owners": owners, "ticks": [_tick(found["token"], owners, main=True)]}
 
 
 def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
-    """A file's place: the nodes that hold its content, and a tick for each chunk; of an empty file, its header's."""
+    """Return the ring marker for a located file: the nodes that hold its content, and a tick for each chunk.
+
+    An empty file is marked at the position of its header.
+    """
     chunks = list(found.get("chunks", ()))
     if not chunks:
         return key_mark(path, found)
@@ -36,7 +39,7 @@ def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
 
 
 def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
-    """A mark as the front end draws it, with the answer in ``words``; nodes that are down hold nothing for anybody."""
+    """Prepare a marker for the front end: add its caption as ``words``, and omit the owners that are down."""
     if mark is None:
         return None
     name = mark["name"] if len(mark["name"]) <= NAME_SIZE_MAX else f"{mark['name'][: NAME_SIZE_MAX - 1]}…"

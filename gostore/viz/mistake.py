@@ -1,8 +1,9 @@
-"""The diagram of a mistake: the operations that contradict each other, and what kept the nodes from knowing better.
+"""A simplified diagram of a stale read, for the replication lessons.
 
-In about ten lines: two clients and the nodes that they asked, what they asked and were told, the partition as a wall
-between the nodes, and the change of the members that one side missed. A second run beside it shows how another policy
-answers under the same faults. The messages themselves are in the space-time diagram (:mod:`.spacetime`).
+In about ten lines, it shows two clients, the nodes that they contacted, their requests and replies, the partition as a
+wall between the nodes, and the membership change that one side missed. A second panel can show how another replication
+policy behaves under the same faults. For the individual messages, see the space-time diagram
+(:mod:`gostore.viz.spacetime`).
 """
 
 from __future__ import annotations
@@ -24,25 +25,30 @@ PANEL_PX: Final = 540
 ROW_PX: Final = 38
 TOP_PX: Final = 116
 LANES: Final = (72, 200, 350, 478)
-"""Client, node, node, client; the wall stands between the nodes."""
+"""The x coordinates, in pixels, of the four lanes: client, node, node, client. The partition is drawn between the
+nodes.
+"""
 WALL_X: Final = 275
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One line of a panel: from one lane to another (an arrow), or at one (a note)."""
+    """One line of a panel: an arrow from lane ``start`` to lane ``end``, or a note if both are the same."""
 
     time_s: float
     start: int
     end: int
     words: str
     look: str = "plain"
-    """``plain``, ``wrong``, ``lost`` (it ends at the wall) or ``note``."""
+    """The line's style: ``plain``, ``wrong``, ``lost`` (the arrow does not arrive) or ``note``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """One run. ``wall``: the times between which nothing passes between the two nodes."""
+    """The diagram of one run: a write, a later read, and the verdict on that read.
+
+    ``wall`` holds the start and end times of the partition between the two nodes.
+    """
 
     title: str
     lanes: tuple[str, str, str, str]
@@ -54,12 +60,15 @@ class Panel:
 
 @dataclass(frozen=True, slots=True)
 class Mistake:
-    """Panels side by side; see :func:`mistake`. It shows itself in a notebook; ``text()`` says the same in words."""
+    """A row of panels, each built by :func:`mistake`, that compares how runs handled a read during a partition.
+
+    It displays itself in a notebook; ``text()`` gives the same content as plain text.
+    """
 
     panels: tuple[Panel, ...]
 
     def svg(self) -> str:
-        """An SVG document, complete in itself."""
+        """Return the diagram as a self-contained SVG document."""
         height = TOP_PX + ROW_PX * max(len(panel.lines) for panel in self.panels) + 64
         width = PANEL_PX * len(self.panels)
         parts = [
@@ -67,20 +76,20 @@ class Mistake:
             f'role="img" aria-label={quoteattr(self.text())} style="font-family:system-ui,\'DejaVu Sans\',sans-serif">',
             f'<rect width="{width}" height="{height}" fill="{PAPER}"/>',
         ]
-        for place, panel in enumerate(self.panels):
-            parts.append(f'<g transform="translate({PANEL_PX * place} 0)">{_panel(panel, height)}</g>')
-            if place:
-                parts.append(f'<path d="M{PANEL_PX * place} 16V{height - 16}" stroke="{LINE}" stroke-width="2"/>')
+        for index, panel in enumerate(self.panels):
+            parts.append(f'<g transform="translate({PANEL_PX * index} 0)">{_panel(panel, height)}</g>')
+            if index:
+                parts.append(f'<path d="M{PANEL_PX * index} 16V{height - 16}" stroke="{LINE}" stroke-width="2"/>')
         return printable("".join([*parts, "</svg>"]))
 
     def save(self, path: str | Path) -> Path:
-        """Write the picture to a ``.pdf``, ``.svg`` or ``.png`` file."""
+        """Write the diagram to a ``.pdf``, ``.svg`` or ``.png`` file."""
         from gostore.viz.saving import save
 
         return save(self.svg(), path)
 
     def text(self) -> str:
-        """The same in lines of text."""
+        """Return the diagram's content as plain text."""
         out = []
         for panel in self.panels:
             out.append(f"{panel.title}")
@@ -113,19 +122,20 @@ def mistake(
     *,
     like: Panel | None = None,
 ) -> Panel:
-    """The panel of a run with a register per key: the read that is wrong, and the write that it should have seen.
+    """Build the panel for a run with one register per key: a stale read, and the write that it should have seen.
 
-    ``guilty``: the operations that no order explains. ``like``: another run's panel; then those operations are taken
-    that correspond to its own, at the same nodes. Raises :class:`BadRequest` when there are none.
+    ``guilty`` are the operations that cannot be linearized. If ``like`` gives the panel of another run, the
+    corresponding operations at the same nodes are shown instead. Raises :class:`BadRequest` if no such read and write
+    exist.
     """
     operations = sorted(history, key=lambda operation: operation.invoked_s or 0.0)
     write, read = _pair(operations, guilty, like)
     events = list(events)
     near, far = _node(read), _node(write)
     wall = _wall(events, near, far, read.invoked_s or 0.0)
-    lines = [*_told(write, 3, 2, wrong=False), *_told(read, 0, 1, wrong=bool(guilty))]
+    lines = [*_operation_lines(write, 3, 2, wrong=False), *_operation_lines(read, 0, 1, wrong=bool(guilty))]
     if wall and wall[0] <= (write.invoked_s or 0.0) <= wall[1]:
-        lines.append(Line(_late(write), 2, 1, f"{near} is not told", "lost"))
+        lines.append(Line(_end_time(write), 2, 1, f"{near} is not told", "lost"))
     lines += _missed(events, near, far, write)
     lanes = ("client", near, far if far != near else "(nobody else)", "client 2")
     return Panel(title, lanes, tuple(sorted(lines, key=lambda line: line.time_s)), wall, *_verdict(write, read, guilty))
@@ -146,7 +156,7 @@ def _pair(
             if o.kind == "write" and o.key == read.key and o.known and (o.returned_s or 0) < (read.invoked_s or 0)
         ]
         if like is not None:
-            # The same node if possible; after the cut in any case.
+            # Take a write after the partition began, at the same node if possible.
             before = [o for o in before if _node(o) != _node(read) and (o.invoked_s or 0.0) > since]
             before.sort(key=lambda o: (_node(o) == like.lanes[2], o.invoked_s))
         else:
@@ -156,27 +166,27 @@ def _pair(
     raise BadRequest("no read follows a write of the same key; diagram() shows the messages")
 
 
-def _told(operation: Operation, client: int, node: int, *, wrong: bool) -> list[Line]:
-    ask = f"{operation.kind} {operation.key}" + (f" = {operation.argument}" if operation.kind == "write" else "")
-    asked = Line(operation.invoked_s or 0.0, client, node, ask)
+def _operation_lines(operation: Operation, client: int, node: int, *, wrong: bool) -> list[Line]:
+    label = f"{operation.kind} {operation.key}" + (f" = {operation.argument}" if operation.kind == "write" else "")
+    request = Line(operation.invoked_s or 0.0, client, node, label)
     if not operation.known:
-        return [asked, Line(_late(operation), node, client, "no answer", "lost")]
-    words = "done" if operation.kind == "write" else f"{operation.key} = {operation.result}"
-    return [asked, Line(_late(operation), node, client, words, "wrong" if wrong else "plain")]
+        return [request, Line(_end_time(operation), node, client, "no answer", "lost")]
+    reply = "done" if operation.kind == "write" else f"{operation.key} = {operation.result}"
+    return [request, Line(_end_time(operation), node, client, reply, "wrong" if wrong else "plain")]
 
 
-def _late(operation: Operation) -> float:
+def _end_time(operation: Operation) -> float:
     return operation.returned_s if operation.returned_s is not None else (operation.invoked_s or 0.0) + 0.001
 
 
 def _wall(events: Iterable[Event], near: str, far: str, at_s: float) -> tuple[float, float] | None:
-    """From when to when the network was cut between two nodes, about a time."""
+    """Return the start and end times of the partition between two nodes around the time ``at_s``, or None."""
     began: float | None = None
     for event in events:
         if event.kind != "fault":
             continue
         word, arguments = event.data["fault"], event.data.get("arguments") or {}
-        if word in ("partition", "isolate") and _parts(arguments, near, far):
+        if word in ("partition", "isolate") and _separates(arguments, near, far):
             began = event.time_s
         elif word == "heal" and began is not None:
             if event.time_s >= at_s:
@@ -185,14 +195,14 @@ def _wall(events: Iterable[Event], near: str, far: str, at_s: float) -> tuple[fl
     return None if began is None or began > at_s else (began, float("inf"))
 
 
-def _parts(arguments: Mapping[str, Any], near: str, far: str) -> bool:
+def _separates(arguments: Mapping[str, Any], near: str, far: str) -> bool:
     groups = arguments.get("groups") or [[arguments.get("node")]]
     sides = [next((i for i, group in enumerate(groups) if name in group), -1) for name in (near, far)]
     return sides[0] != sides[1]
 
 
 def _missed(events: Iterable[Event], near: str, far: str, write: Operation) -> list[Line]:
-    """The news that the other side acted on: the near node is out."""
+    """Return a note for the membership change in which the writer's side declared the reader's node offline."""
     for event in events:
         out = event.kind == "member" and event.node == far and event.data["member"] == near
         if out and event.data["state"].lower() == "offline" and event.time_s <= (write.invoked_s or 0.0):
@@ -209,7 +219,7 @@ def _verdict(write: Operation, read: Operation, guilty: Sequence[Operation]) -> 
 
 
 def _node(operation: Operation) -> str:
-    """The node that was asked: ``at n1`` is how a client is called that asks n1 only."""
+    """Return the node that served an operation. A client that contacts only n1 is named ``at n1``."""
     return str(operation.process).removeprefix("at ")
 
 
@@ -229,8 +239,8 @@ def _panel(panel: Panel, height: int) -> str:
         y, end = TOP_PX + ROW_PX * first - 8, TOP_PX + ROW_PX * last + 4
         out.append(f'<rect x="{WALL_X - 6}" y="{y}" width="12" height="{end - y}" fill="{DROP}" fill-opacity="0.3"/>')
         out.append(text_at(WALL_X, y - 6, "cut", size=13, color=DROP, weight=700, anchor="middle"))
-    for place, line in enumerate(panel.lines):
-        out.append(_line(line, TOP_PX + ROW_PX * place + 18))
+    for index, line in enumerate(panel.lines):
+        out.append(_line(line, TOP_PX + ROW_PX * index + 18))
     out.append(text_at(30, height - 20, panel.verdict, size=14, color=tint, weight=700))
     return "".join(out)
 
@@ -247,7 +257,7 @@ def _line(line: Line, y: float) -> str:
     x1, x2 = float(LANES[line.start]), float(LANES[line.end])
     lost, unheard = line.look == "lost", (line.start, line.end) == (2, 1)
     middle = (x1 + x2) / 2
-    if lost:  # it ends at the wall, or on the way
+    if lost:  # the arrow stops at the partition, or halfway
         x2 = WALL_X + 8.0 if unheard else middle
     dash = ' stroke-dasharray="4 5"' if lost else ""
     sign = 1 if x2 > x1 else -1

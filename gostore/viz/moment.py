@@ -1,8 +1,8 @@
-"""One moment of a cluster: a word for the state of each node, who leads, and how many copies are missing.
+"""Derives the displayed state of a cluster at one instant: node states, leaders, and the number of missing copies.
 
-Everything in a picture that names a state is derived from here: the labels of the nodes, the chips, the story, the
-answers to "why?", the panels and the time bar. What the testbed knows (the process is dead, or paused) comes before
-what the members believe. The doubts of a node that the members have declared offline do not count.
+Every part of the view that names a state takes it from here: the node labels, the status chips, the headline, the
+"why?" explanations, the panels and the time bar. The testbed's knowledge (a process is dead or paused) takes precedence
+over the membership view. Suspicions raised by a node that was declared offline are ignored.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ LOOKS: Final = {
     "down": "gone",
     "stopped": "gone",
 }
-"""The words for the state of a node, and how a node in this state is drawn."""
+"""Maps each displayed node state to the style in which such a node is drawn."""
 SILENT: Final = ("down", "stopped", "paused")
-"""States in which a node answers nobody."""
+"""The displayed node states in which a node responds to no messages."""
 
 GONE: Final = ("offline", "left")
 ARRIVING: Final = ("joining", "connecting")
@@ -36,9 +36,11 @@ DEPARTING: Final = ("disconnecting", "leaving")
 
 @dataclass(frozen=True)
 class Moment:
-    """``states``: name -> one of :data:`LOOKS`. ``doubts``: name -> the members that suspect it.
+    """The state of a cluster at one instant, as the live view presents it.
 
-    ``groups``: those of the snapshot, without leaders that can decide nothing. ``missing``: copies still to be made.
+    ``states`` maps each node to a key of :data:`LOOKS`. ``doubts`` maps each node to the members that suspect it.
+    ``groups`` are the snapshot's Raft groups, with any leader removed that is down or cannot reach a quorum.
+    ``missing`` is the number of chunk copies that have yet to be made.
     """
 
     snapshot: Mapping[str, Any]
@@ -51,31 +53,31 @@ class Moment:
     missing: int
 
     def named(self, *words: str) -> list[str]:
-        """The nodes in one of these states, in launch order."""
+        """Return the names of the nodes that are in one of these states, in launch order."""
         return [name for name, state in self.states.items() if state in words]
 
     def node(self, name: str) -> Mapping[str, Any]:
-        """What the snapshot says of a node."""
-        found: Mapping[str, Any] = next(node for node in self.snapshot["nodes"] if node["name"] == name)
-        return found
+        """Return the snapshot's entry for the node ``name``."""
+        entry: Mapping[str, Any] = next(node for node in self.snapshot["nodes"] if node["name"] == name)
+        return entry
 
 
 def moment_of(snapshot: Mapping[str, Any], past: Past | None = None) -> Moment:
-    """The moment that a snapshot shows (its schema is in :mod:`gostore.viz.graph`); ``past``: what led to it."""
+    """Derive the displayed state from a snapshot (schema: :mod:`gostore.viz.graph`) and the recent events ``past``."""
     past = past or Past(started_ms=snapshot.get("started_ms") or 0)
     sides = sides_of(snapshot)
     side_of = {name: side for side in sides for name in side.nodes}
-    members = {node["name"] for node in snapshot["nodes"] if _counts(node)}
+    members = {node["name"] for node in snapshot["nodes"] if _is_active_member(node)}
     states, doubts = {}, {}
     for node in snapshot["nodes"]:
         name = node["name"]
         side = side_of.get(name)
-        heard = members if side is None else members.intersection(side.nodes)
-        doubts[name] = [other for other in node.get("suspect", ()) if other in heard]
+        reachable = members if side is None else members.intersection(side.nodes)
+        doubts[name] = [other for other in node.get("suspect", ()) if other in reachable]
         states[name] = state_of(node, side, doubted=bool(doubts[name]))
         if states[name] == "down" and not node.get("life") and past.said_goodbye(name):
             states[name] = "stopped"
-    groups = [_able(group, sides, states) for group in snapshot.get("groups") or ()]
+    groups = [_without_dead_leader(group, sides, states) for group in snapshot.get("groups") or ()]
     below = snapshot.get("below")
     return Moment(
         snapshot=snapshot,
@@ -90,7 +92,10 @@ def moment_of(snapshot: Mapping[str, Any], past: Past | None = None) -> Moment:
 
 
 def state_of(node: Mapping[str, Any], side: Side | None = None, *, doubted: bool | None = None) -> str:
-    """The word for the state of a node. ``side``: its side of a partition. ``doubted``: whether members suspect it."""
+    """Return the displayed state of a node, a key of :data:`LOOKS`.
+
+    ``side`` is the node's side of a partition, if there is one. ``doubted`` tells whether members suspect it.
+    """
     member, life = str(node.get("state", "online")), node.get("life")
     if not node.get("alive", True):
         return "stopped" if life == "stopped" or member == "left" else "down"
@@ -100,7 +105,7 @@ def state_of(node: Mapping[str, Any], side: Side | None = None, *, doubted: bool
         return "cut off"
     if life == "starting":
         return "starting"
-    if member in GONE:  # a process that runs comes back; of one elsewhere, nothing is known
+    if member in GONE:  # a running process will rejoin; nothing is known about a remote one
         return "joining" if life == "running" and member != "left" else "stopped" if member == "left" else "down"
     if member in ARRIVING:
         return "joining"
@@ -109,13 +114,15 @@ def state_of(node: Mapping[str, Any], side: Side | None = None, *, doubted: bool
     return "suspected" if (bool(node.get("suspect")) if doubted is None else doubted) else "online"
 
 
-def _counts(node: Mapping[str, Any]) -> bool:
-    """Whether the members listen to this node when it suspects another."""
+def _is_active_member(node: Mapping[str, Any]) -> bool:
+    """Return whether this node's suspicions count: it is alive, not paused, and still a member."""
     return bool(node.get("alive", True)) and not node.get("paused") and node.get("state", "online") not in GONE
 
 
-def _able(group: Mapping[str, Any], sides: Sequence[Side], states: Mapping[str, str]) -> Mapping[str, Any]:
-    """The group, without a leader that is silent or has lost its majority to a partition."""
+def _without_dead_leader(
+    group: Mapping[str, Any], sides: Sequence[Side], states: Mapping[str, str]
+) -> Mapping[str, Any]:
+    """Return the group with its leader removed if that leader is down, paused, or partitioned from a majority."""
     leader, voters = group["leader"], group["voters"]
     if leader is None:
         return group
@@ -128,6 +135,6 @@ def _able(group: Mapping[str, Any], sides: Sequence[Side], states: Mapping[str, 
 
 
 def _master(snapshot: Mapping[str, Any], groups: Sequence[Mapping[str, Any]], states: Mapping[str, str]) -> str | None:
-    """The leader of the masters' group; before anything is known of groups, whom the members name."""
-    found = next((group["leader"] for group in groups if group["name"] == "masters"), snapshot.get("master"))
-    return found if found and states.get(found) not in (*SILENT, "cut off") else None
+    """Return the leader of the masters' group, or the master that the members report if no groups are known yet."""
+    master = next((group["leader"] for group in groups if group["name"] == "masters"), snapshot.get("master"))
+    return master if master and states.get(master) not in (*SILENT, "cut off") else None

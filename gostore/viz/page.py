@@ -1,7 +1,8 @@
-"""The live view as a web page of its own, for clusters without a notebook (``gostore up``).
+"""The live view as a standalone web page, for clusters without a notebook (``gostore up``).
 
-The same front end as the widget's, fed by server-sent events (HTML Living Standard, section 9.2): the two traits
-whenever they change, and the widget's messages. It is served on loopback, below a path that nobody can guess.
+The page uses the widget's front end, fed by server-sent events (HTML Living Standard, section 9.2). These carry the
+traits ``ring`` and ``picture`` whenever they change, and the widget's messages. The page is served on the loopback
+interface, under an unguessable path.
 """
 
 from __future__ import annotations
@@ -22,7 +23,9 @@ from gostore.viz.source import ViewSource
 HOST: Final = "127.0.0.1"
 READERS_MAX: Final = 16
 BACKLOG_MAX: Final = 64
-"""Messages that wait for a slow reader; then it is let go, and its browser connects anew and gets the whole state."""
+"""Maximum number of messages queued for a slow browser. Beyond it the connection is closed; the browser then reconnects
+and receives the whole state.
+"""
 
 BODY_SIZE_BYTES_MAX: Final = 8 * 1024
 TRAITS: Final = ("ring", "picture")
@@ -70,7 +73,7 @@ connect();
 
 
 class _Broadcast(Live):
-    """A cluster's picture whose changes and messages go to a callback."""
+    """A live view controller that passes its state changes and messages to a callback instead of a widget."""
 
     def __init__(self, source: ViewSource, publish: Callable[[dict[str, Any]], None]) -> None:
         self._publish = publish
@@ -79,7 +82,7 @@ class _Broadcast(Live):
         self._start()
 
     def __setattr__(self, name: str, value: Any) -> None:
-        """Set an attribute. As a widget does, tell the pages if it is one that they show."""
+        """Set an attribute and, like a widget, notify the pages if it is one of the synchronized traits."""
         super().__setattr__(name, value)
         if name in TRAITS:
             self.send_state([name])
@@ -93,7 +96,10 @@ class _Broadcast(Live):
 
 
 class Page:
-    """``async with Page(cluster) as page: page.url``. Runs on the loop that enters it."""
+    """An HTTP server for the live view: ``async with Page(cluster) as page: page.url``.
+
+    It runs on the event loop that enters the context.
+    """
 
     def __init__(self, source: Testbed) -> None:
         self._source = source
@@ -122,16 +128,16 @@ class Page:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._spread(None)
+        self._broadcast(None)
         await self._runner.cleanup()
         await asyncio.to_thread(self._view.close)
 
     def _publish(self, what: dict[str, Any]) -> None:
-        """Called in the view's threads."""
+        """Queue an update for all connected browsers. It is called from the view's threads."""
         if self._readers and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._spread, json.dumps(what))
+            self._loop.call_soon_threadsafe(self._broadcast, json.dumps(what))
 
-    def _spread(self, line: str | None) -> None:
+    def _broadcast(self, line: str | None) -> None:
         for queue in list(self._readers):
             _put(queue, line)
 

@@ -1,8 +1,9 @@
-"""Colours that everybody can tell apart, each with one meaning.
+"""The colour-blind-safe palette of the views, in which each colour has one meaning.
 
-They are Okabe and Ito's ("Color Universal Design", 2008). Five say which node it is; with more nodes a texture tells
-those of one colour apart. Vermilion says trouble: dropped, cut, suspected. Everything else is ink, and told apart
-by shape and word. Groups in a student's own graph take hues around the circle at even lightness when there are many.
+The colours are Okabe and Ito's ("Color Universal Design", 2008). Five of them identify nodes; with more nodes, textures
+distinguish those of the same colour. Vermilion marks faults: dropped, partitioned, suspected. Everything else is drawn
+in the text colour and distinguished by shape and label. If a user's graph has many groups, they get evenly spaced hues
+of similar lightness.
 """
 
 from __future__ import annotations
@@ -19,31 +20,31 @@ PAPER: Final = "#ffffff"
 GONE: Final = "#9aa5b1"
 
 DROP: Final = "#D55E00"
-"""Trouble, and nothing else."""
+"""Vermilion, which is reserved for faults such as dropped messages, partitions and suspicions."""
 
 IDENTITIES: Final = OKABE_ITO[:5]
 TEXTURES: Final = 8
-"""Plain, and seven that the front end and the still picture draw over a colour."""
+"""Number of node textures: none, plus seven patterns that the front end and the static image draw over a colour."""
 
 
 def identities(count: int) -> list[tuple[str, int]]:
-    """(colour, texture) of ``count`` nodes in launch order; 40 differ, beyond that the name says which."""
+    """Return (colour, texture) for ``count`` nodes in launch order. The pairs repeat after 40 nodes."""
     return [(IDENTITIES[i % len(IDENTITIES)], i // len(IDENTITIES) % TEXTURES) for i in range(count)]
 
 
 def colors(count: int) -> list[str]:
-    """``count`` colours as ``#rrggbb``; the i-th node, in launch order, takes the i-th."""
+    """Return ``count`` distinct colours as ``#rrggbb``."""
     if count <= len(OKABE_ITO):
         return list(OKABE_ITO[:count])
     return [_hue(i / count) for i in range(count)]
 
 
 def _hue(hue: float) -> str:
-    """A colour of this hue (0..1) at about the same luminance as the others: yellow and green are made darker."""
+    """Return a colour of this hue (0..1) with about the same luminance as other hues; yellow and green are darkened."""
     value = 0.86
     red, green, blue = colorsys.hsv_to_rgb(hue, 0.78, value)
     luminance = 0.2126 * red**2.2 + 0.7152 * green**2.2 + 0.0722 * blue**2.2
-    # Towards 0.26, half of the way: equal luminance would turn yellow into brown.
+    # Move only halfway towards a luminance of 0.26: exactly equal luminance would turn yellow into brown.
     value *= (0.26 / max(luminance, 0.02)) ** (0.5 / 2.2)
     saturation = 0.78 if value <= 1 else max(0.45, 0.78 / value)
     red, green, blue = colorsys.hsv_to_rgb(hue, saturation, min(value, 1.0))

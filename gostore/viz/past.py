@@ -1,6 +1,6 @@
-"""What happened to a cluster lately, asked by kind, node and time: the source of every "why?" and of the story.
+"""Queries over a cluster's recent events, from which the live view derives its headline and "why?" explanations.
 
-Pure: events go in. Times in words are seconds since the cluster's start.
+The module is pure: its only input is events. Displayed times are relative to the start of the cluster.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from gostore.core.stamps import stamp_wall_ms
 
 KINDS: Final = ("fault", "suspect", "refute", "member", "master", "raft_leader", "node_started", "node_stopping",
                 "repair_started", "repair_done", "lost_majority", "disk_failed", "node_failed")  # fmt: skip
-"""The events that matter here; all others are ignored."""
+"""The kinds of events that the headline and the explanations use. All others are ignored."""
 EVENTS_MAX: Final = 2000
 CAUSE_S: Final = 60.0
-"""A fault this long before an election may be what led to it."""
+"""A fault is considered as the cause of an election only if it happened less than this many seconds earlier."""
 DEADLY: Final = ("kill", "power_cut")
 CUTS: Final = ("partition", "isolate")
 HARMLESS: Final = ("heal", "link", "restart", "resume")
 
 
 class Past:
-    """The latest events, at most ``EVENTS_MAX`` of them."""
+    """A searchable list of a cluster's latest fault, membership and leadership events, at most ``EVENTS_MAX``."""
 
     def __init__(self, events: Iterable[Event] = (), *, started_ms: int = 0) -> None:
         self.started_ms = started_ms
@@ -33,14 +33,14 @@ class Past:
             self._by_kind.setdefault(event.kind, []).append(event)
 
     def at(self, event: Event) -> str:
-        """Its time in words: ``02:14.0``."""
+        """Format an event's time since the start of the cluster, such as ``02:14.0``."""
         return clock(self.seconds(event), digits=1)
 
     def seconds(self, event: Event) -> float:
         return (stamp_wall_ms(event.stamp) - self.started_ms) / 1000
 
     def last(self, kind: str, before: Event | None = None, **fields: Any) -> Event | None:
-        """The last event of a kind with these fields."""
+        """Return the latest event of this kind with these field values, optionally before another event; or None."""
         for event in reversed(self._by_kind.get(kind, ())):
             earlier = before is None or event.stamp < before.stamp
             if earlier and all(event.data.get(key) == fields[key] for key in fields):
@@ -48,7 +48,7 @@ class Past:
         return None
 
     def blow(self, node: str, before: Event | None = None) -> Event | None:
-        """The last fault that struck a node."""
+        """Return the latest harmful fault that was injected into a node, optionally up to the event ``before``."""
         for event in reversed(self._by_kind.get("fault", ())):
             earlier = before is None or event.stamp <= before.stamp
             if earlier and event.data["fault"] not in HARMLESS and node in struck(event.data.get("arguments") or {}):
@@ -56,22 +56,22 @@ class Past:
         return None
 
     def restarted(self, node: str) -> bool:
-        """Whether somebody starts a node again that was ended."""
-        restart, blow = self.last("fault", fault="restart", arguments={"node": node}), self.blow(node)
-        return restart is not None and (blow is None or blow.stamp < restart.stamp)
+        """Return whether a restart of the node was requested after its latest fault."""
+        restart, fault = self.last("fault", fault="restart", arguments={"node": node}), self.blow(node)
+        return restart is not None and (fault is None or fault.stamp < restart.stamp)
 
     def life(self, node: str) -> list[Event]:
-        """What happened since a node was started last."""
+        """Return all events, of any node, since ``node`` last started."""
         started = self.started(node)
         return self.events[self.events.index(started) :] if started else self.events
 
     def started(self, node: str) -> Event | None:
-        """The last start of a node."""
+        """Return the latest ``node_started`` event of a node, or None."""
         starts = self._by_kind.get("node_started", ())
         return next((event for event in reversed(starts) if event.node == node), None)
 
     def said_goodbye(self, node: str) -> bool:
-        """Whether a node that was started left in order."""
+        """Return whether the node's latest incarnation shut down gracefully, rather than being killed."""
         events = self.life(node)
         left = any(
             e.kind == "member" and e.data["member"] == node and e.data["state"].lower() == "disconnecting"
@@ -83,36 +83,39 @@ class Past:
         )
 
     def cuts(self) -> list[Event]:
-        """The cuts of the network that are not healed, oldest first."""
+        """Return the ``partition`` and ``isolate`` faults that have not been healed, oldest first."""
         cuts: list[Event] = []
         for event in self._by_kind.get("fault", ()):
             if event.data["fault"] in CUTS:
                 cuts.append(event)
             elif event.data["fault"] == "heal":
                 kind = (event.data.get("arguments") or {}).get("fault")
-                cuts = [one for one in cuts if kind not in (None, one.data["fault"])]
+                cuts = [cut for cut in cuts if kind not in (None, cut.data["fault"])]
         return cuts
 
     def cut(self, node: str) -> Event | None:
-        """What cut the network and is not healed: the last that names the node, else the last of all."""
+        """Return the latest unhealed partition that names the node, otherwise the latest unhealed one, or None."""
         cuts = self.cuts()
-        found = [event for event in cuts if node in struck(event.data.get("arguments") or {})] or cuts
-        return found[-1] if found else None
+        candidates = [event for event in cuts if node in struck(event.data.get("arguments") or {})] or cuts
+        return candidates[-1] if candidates else None
 
     def healed(self) -> Event | None:
-        """The end of the last cut, if the network is whole."""
+        """Return the event that healed the last partition, or None if there was none or one is still active."""
         cut = next((e for e in reversed(self._by_kind.get("fault", ())) if e.data["fault"] in CUTS), None)
         heal = self.last("fault", fault="heal")
         return heal if cut and heal and heal.stamp > cut.stamp and not self.cuts() else None
 
     def deposed(self, old: str, new: str, before: Event, won: Event) -> Event | None:
-        """The fault that kept a leader's heartbeats from the next one: it struck while the old one led."""
+        """Return the fault that kept the heartbeats of leader ``old`` from its successor ``new``, or None.
+
+        ``before`` and ``won`` are the events of their elections. The fault must have been injected between the two.
+        """
         fault = self.blow(old, won)
         if fault is None or fault.stamp < before.stamp or self.seconds(won) - self.seconds(fault) >= CAUSE_S:
             return None
         arguments = fault.data.get("arguments") or {}
         if any(old in group and new in group for group in arguments.get("groups", ())):
-            return None  # on one side of a partition
+            return None  # both nodes were on the same side of the partition
         if fault.data["fault"] in DEADLY:
             return fault
         over = self.last("fault", before=won, fault="resume" if fault.data["fault"] == "pause" else "heal")
@@ -120,7 +123,10 @@ class Past:
 
 
 def struck(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]:
-    """The nodes that a fault's arguments name. With ``nodes``, only those of them, and all when none is named."""
+    """Return the nodes that a fault affects, according to its arguments.
+
+    If ``nodes`` is given, the result is limited to them, and a fault that names no node affects them all.
+    """
     names = [str(arguments["node"])] if "node" in arguments else []
     names += [str(name) for group in arguments.get("groups", ()) for name in group]
     names += [str(name) for end in ("source", "target") for name in arguments.get(end) or ()]
@@ -128,9 +134,9 @@ def struck(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]
 
 
 def clock(seconds: float, *, digits: int = 0) -> str:
-    """Minutes and seconds: ``02:14`` or, with two digits, ``02:14.31``."""
+    """Format seconds as minutes and seconds: ``02:14`` or, with two digits, ``02:14.31``."""
     minutes, rest = divmod(max(seconds, 0.0), 60)
-    # Cut, not rounded: 59.999 s is not yet the next minute.
+    # Truncate instead of rounding: 59.999 s is not yet the next minute.
     scale = 10**digits
     rest = int(rest * scale) / scale
     return f"{int(minutes):02d}:{rest:0{2 if digits == 0 else 3 + digits}.{digits}f}"

@@ -1,4 +1,4 @@
-"""The base of all widgets: a still picture keeps their place in a notebook (:mod:`.still`)."""
+"""The base class of all widgets, which store a static fallback in the notebook (:mod:`gostore.viz.still`)."""
 
 from __future__ import annotations
 
@@ -13,11 +13,16 @@ from gostore.viz import still
 
 
 class Placed(anywidget.AnyWidget):
-    """A widget whose place in a notebook is kept by what :meth:`still` returns."""
+    """A widget whose cell output is the static HTML from :meth:`still`, which the live widget replaces on screen.
+
+    ``place`` is the id that links the output to the widget.
+    """
 
     place = traitlets.Unicode().tag(sync=True)
     _shown = False
-    """Whether an output shows the picture that stays. A widget that is shown itself would lose its place to one."""
+    """Whether a cell output holds the static fallback. If the widget was displayed directly, updating the output would
+    replace the widget.
+    """
 
     @traitlets.default("place")
     def _new_place(self) -> str:
@@ -25,7 +30,10 @@ class Placed(anywidget.AnyWidget):
 
     @abstractmethod
     def still(self) -> str:
-        """The HTML that stays in the notebook: :func:`.still.live` or :func:`.still.live_image`."""
+        """Return the static HTML that is saved in the notebook.
+
+        Build it with :func:`gostore.viz.still.live` or :func:`gostore.viz.still.live_image`.
+        """
 
     def _ipython_display_(self) -> None:
         self._shown = still.mounts()
@@ -35,7 +43,7 @@ class Placed(anywidget.AnyWidget):
             still.show(dict((self._repr_mimebundle_() or ({}, {}))[0]), self.place)
 
     def _keep(self) -> None:
-        """Write the picture as it is now into the output that shows it."""
+        """Update the static fallback in the cell's output to the widget's current state."""
         if self._shown:
             still.show(self._bundle(), self.place, update=True)
 

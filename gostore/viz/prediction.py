@@ -1,4 +1,6 @@
-"""A question before an experiment: ``gs.predict("Who answers reads wrongly?", ["nobody", "n1", "everybody"], run)``.
+"""A notebook widget that asks the reader to predict the result of an experiment before running it.
+
+    gs.predict("Who answers reads wrongly?", ["nobody", "n1", "everybody"], run)
 
 The experiment runs after the reader has chosen an answer, and then both are shown together. Readers who have committed
 to an answer learn more from the result. The choice is stored in the output of the cell, and therefore handed in with
@@ -24,9 +26,9 @@ CHOICES_MAX: Final = 12
 
 
 class Prediction(Placed):
-    """A question with its answer; see :func:`predict`.
+    """A widget that asks a multiple-choice question, then runs an experiment; see :func:`predict`.
 
-    ``choice``: the chosen answer, or None. ``result``: what the experiment returned.
+    ``choice`` is the chosen answer, or None. ``result`` is the value that the experiment returned.
     """
 
     _esm = small(HOME / "predict.js")
@@ -67,26 +69,26 @@ class Prediction(Placed):
         self.chosen = self.choices.index(choice)
         self._keep()
         try:
-            found = self._run() if self._run is not None else None
-        except Exception as error:  # it is the reader's experiment: what it raises is its result
+            result = self._run() if self._run is not None else None
+        except Exception as error:  # an exception from the reader's experiment is shown as its result
             self._end(error)
             return
-        if inspect.isawaitable(found):
-            self._task = asyncio.ensure_future(self._wait(found))
+        if inspect.isawaitable(result):
+            self._task = asyncio.ensure_future(self._wait(result))
         else:
-            self._end(found)
+            self._end(result)
 
-    async def _wait(self, found: Any) -> None:
+    async def _wait(self, pending: Any) -> None:
         try:
-            self._end(await found)
-        except Exception as error:  # as above
+            self._end(await pending)
+        except Exception as error:  # an exception is shown as the result
             self._end(error)
 
     def _end(self, result: Any) -> None:
         self.result = result
         if self._run is not None:
             self.outcome = _shown(result)
-        if not isinstance(result, Exception):  # an experiment that failed proves no answer
+        if not isinstance(result, Exception):  # a failed experiment confirms no answer
             answer = self._answer(result) if callable(self._answer) else self._answer
             if answer in self.choices:
                 self.right = self.choices.index(answer)
@@ -97,7 +99,7 @@ class Prediction(Placed):
             self.choose(content["choice"])
 
     def still(self) -> str:
-        """The question, the choice and the result."""
+        """Return static HTML with the question, the chosen answer and the result."""
         items = []
         for i, choice in enumerate(self.choices):
             marks = [word for word, here in (("your prediction", i == self.chosen), ("right", i == self.right)) if here]
@@ -116,7 +118,7 @@ def predict(
     *,
     answer: str | Callable[[Any], str] | None = None,
 ) -> Prediction:
-    """Ask a question, then run an experiment and show its result beside the chosen answer.
+    """Ask a question, then run an experiment and show its result next to the chosen answer.
 
         gs.predict("n1 is cut off. Who answers reads wrongly?", ["nobody", "n1", "everybody"], lambda: lesson.mistake())
 
@@ -125,20 +127,20 @@ def predict(
     marked as right if the experiment fails. To hide the answer from the reader, hide the source of the cell ("Hide
     Selected Code" in JupyterLab's menu View). Raises :class:`BadRequest` for invalid choices.
     """
-    found = [str(choice) for choice in ([choices] if isinstance(choices, str) else choices)]
-    if not 2 <= len(dict.fromkeys(found)) == len(found) <= CHOICES_MAX:
-        raise BadRequest(f"choices = {found!r:.100}: expected 2 to {CHOICES_MAX} different answers")
+    labels = [str(choice) for choice in ([choices] if isinstance(choices, str) else choices)]
+    if not 2 <= len(dict.fromkeys(labels)) == len(labels) <= CHOICES_MAX:
+        raise BadRequest(f"choices = {labels!r:.100}: expected 2 to {CHOICES_MAX} different answers")
     if run is not None and not callable(run):
         raise BadRequest(
             f"run = {run!r:.100}: expected a function, e.g. lambda: cluster.plot(); it runs after the choice"
         )
-    if isinstance(answer, str) and answer not in found:
-        raise BadRequest(f"answer = {answer!r} is none of the choices {', '.join(found)}")
-    return Prediction(question, found, run, answer)
+    if isinstance(answer, str) and answer not in labels:
+        raise BadRequest(f"answer = {answer!r} is not one of the choices {', '.join(labels)}")
+    return Prediction(question, labels, run, answer)
 
 
 def _shown(result: Any) -> str:
-    """A result as HTML."""
+    """Render an experiment's result, or the exception that it raised, as HTML."""
     if isinstance(result, Exception):
         return f"<pre>{escape(type(result).__name__)}: {escape(str(result))}</pre>"
     if result is None:

@@ -1,8 +1,8 @@
-"""Calls a function again and again: the view's heartbeat.
+"""Periodic background tasks that drive the live view's updates.
 
-The view has to move while the notebook's own thread is busy in a cell, and while the cluster's client thread waits for
-a dead node; so it has threads of its own. In a browser tab, which has none, it moves between cells, and while one of
-them awaits. No node ever loads this module.
+The view must keep updating while the kernel's main thread runs a cell, and while the cluster's client thread waits for
+a dead node. It therefore has its own threads. In the browser (JupyterLite), which has no threads, it updates only
+between cells and while a cell awaits. Nodes never import this module.
 """
 
 from __future__ import annotations
@@ -22,12 +22,13 @@ STOP_TIMEOUT_S: Final = 5.0
 
 
 class Pump:
-    """Calls ``work`` every ``interval_s`` seconds, or after :meth:`nudge`, until :meth:`stop`.
+    """A thread that calls ``work`` every ``interval_s`` seconds, or sooner after :meth:`nudge`, until :meth:`stop`.
 
-    ``interval_s`` may be changed at any time, and counts from the last call on.
-    After each call it rests ``rest_s``: a storm of nudges makes it no faster than that.
+    ``interval_s`` may be changed at any time and is measured from the last call. The thread pauses for ``rest_s`` after
+    each call, which limits the rate however often it is nudged.
 
-    What ``work`` raises is logged, and the pump goes on. The thread is a daemon: it never keeps a kernel alive.
+    Exceptions from ``work`` are logged, and the calls continue. The thread is a daemon, so it never keeps a kernel
+    alive.
     """
 
     def __init__(self, work: Callable[[], None], *, interval_s: float, name: str, rest_s: float = 0.0) -> None:
@@ -50,18 +51,18 @@ class Pump:
     def interval_s(self, interval_s: float) -> None:
         if interval_s != self._interval_s:
             self._interval_s = interval_s
-            self._plan_anew()
+            self._reschedule()
 
-    def _plan_anew(self) -> None:
+    def _reschedule(self) -> None:
         self._wake.set()
 
     def nudge(self) -> None:
-        """Work now rather than at the end of the interval."""
+        """Call ``work`` now rather than at the end of the interval."""
         self._nudged = True
         self._wake.set()
 
     def stop(self) -> None:
-        """End the thread and wait for it, unless it is the caller. Safe to call twice."""
+        """Stop the thread and wait for it, unless it is the calling thread. Calling it again has no effect."""
         self._stopped.set()
         self._wake.set()
         if self._thread.is_alive() and self._thread is not threading.current_thread():
@@ -69,8 +70,8 @@ class Pump:
 
     def _run(self) -> None:
         while not self._stopped.is_set():
-            begun_s = time.monotonic()
-            while (left_s := begun_s + self._interval_s - time.monotonic()) > 0 and not self._nudged:
+            started_s = time.monotonic()
+            while (left_s := started_s + self._interval_s - time.monotonic()) > 0 and not self._nudged:
                 self._wake.wait(left_s)
                 self._wake.clear()
                 if self._stopped.is_set():
@@ -82,33 +83,33 @@ class Pump:
     def _call(self) -> None:
         try:
             self._work()
-        except Exception:  # whatever it is, the next call may work, and a view that stands still would lie
-            log.exception("the view's thread %s", self._thread.name)
+        except Exception:  # the next call may succeed, and a frozen view would be misleading
+            log.exception("an update failed in the view's thread %s", self._thread.name)
 
 
 class LoopPump(Pump):
-    """The same on the event loop, where threads cannot be started."""
+    """A :class:`Pump` that schedules its periodic calls on the event loop, for platforms without threads."""
 
     _next: asyncio.TimerHandle | None = None
     _worked_s = 0.0
 
     def start(self) -> None:
-        self._plan_anew()
+        self._reschedule()
 
-    def _plan_anew(self) -> None:
-        self._plan(self._interval_s)
+    def _reschedule(self) -> None:
+        self._schedule(self._interval_s)
 
     def nudge(self) -> None:
-        """Work as soon as the rest is over."""
-        self._plan(self._rest_s)
+        """Call ``work`` as soon as the minimum pause ``rest_s`` since the last call has passed."""
+        self._schedule(self._rest_s)
 
     def stop(self) -> None:
-        """Safe to call twice."""
+        """Cancel all further calls. Calling it again has no effect."""
         self._stopped.set()
-        self._plan(0.0)
+        self._schedule(0.0)
 
-    def _plan(self, after_s: float) -> None:
-        """Work so long after the last time."""
+    def _schedule(self, after_s: float) -> None:
+        """Schedule the next call for ``after_s`` seconds after the previous one, replacing any scheduled call."""
         if self._next is not None:
             self._next.cancel()
             self._next = None
@@ -121,7 +122,7 @@ class LoopPump(Pump):
         self._call()
         self._worked_s = time.monotonic()
         if self._next is None:
-            self._plan(self._interval_s)
+            self._schedule(self._interval_s)
 
 
 pump_of_view: Final = LoopPump if IN_TAB else Pump

@@ -1,8 +1,9 @@
-"""A journal as a film: a simulated run, or one that was saved, played in the live view with the same time bar.
+"""Plays back the journal of a simulated or saved run in the live view, with the same time bar.
 
-``journal.play()`` makes it. The film is a list of frames with their times: a picture whenever the state of a node or of
-the network changes, and the messages between two of them. States come from the events alone, so a journal that begins
-late shows its nodes as online until it says otherwise. There is no ring: events do not tell who owns which token.
+``journal.play()`` creates the player. The playback is a list of timed frames: a picture whenever the state of a node or
+of the network changes, and the messages in between. States are derived from the events alone, so if a journal begins in
+the middle of a run, its nodes appear online until an event shows otherwise. No ring is drawn, because events do not
+record which node owns which token.
 """
 
 from __future__ import annotations
@@ -28,26 +29,27 @@ from gostore.viz.widget import PictureView
 PICTURES_MAX: Final = 400
 PULSES_MAX: Final = 20_000
 TICK_S: Final = 0.1
-"""Messages within this time share a frame; each keeps its own time."""
+"""Messages within this many seconds are grouped into one frame. Each keeps its own time."""
 OUTSIDERS: Final = ("testbed", "client")
-"""Who publishes events and is no node."""
+"""Names of event publishers that are not nodes."""
 
 
 def film_of(events: Iterable[Event]) -> dict[str, Any]:
-    """``{"frames", "lines"}``; a frame is ``{"t", "picture"}`` or ``{"t", "pulses"}``, in order of time.
+    """Convert events to the playback data ``{"frames", "lines"}``, where ``lines`` are those of the event ticker.
 
-    Raises :class:`BadRequest` for a journal without events of nodes.
+    The frames are in order of time; each is ``{"t", "picture"}`` or ``{"t", "pulses"}``. Raises :class:`BadRequest` if
+    there are no events of nodes.
     """
     ordered = sorted(events, key=lambda event: (event.stamp, event.node, event.seq))
     names = _names(ordered)
     if not names:
         raise BadRequest("this journal has no events of nodes, so there is nothing to play")
     started_ms = stamp_wall_ms(ordered[0].stamp)
-    snapshot = _first(names, ordered, started_ms)
+    snapshot = _initial_snapshot(names, ordered, started_ms)
     sampler = Sampler(Ticker(lines_max=10 * LINES_MAX))
     sampler.ticker.started_ms = started_ms
-    told: list[Event] = []
-    frames: list[dict[str, Any]] = [{"t": 0.0, "picture": _picture(snapshot, told)}]
+    relevant: list[Event] = []
+    frames: list[dict[str, Any]] = [{"t": 0.0, "picture": _picture(snapshot, relevant)}]
     pictures = 1
     pulses, next_s = 0, TICK_S
     for event in ordered:
@@ -60,8 +62,8 @@ def film_of(events: Iterable[Event]) -> dict[str, Any]:
             next_s = at_s - at_s % TICK_S + TICK_S
         sampler.add(event)
         if event.kind in KINDS:
-            told.append(event)
-        now = {**_changed(snapshot, event), "time_s": at_s}
+            relevant.append(event)
+        now = {**_apply_event(snapshot, event), "time_s": at_s}
         if (
             now["nodes"] != snapshot["nodes"]
             or now["links"] != snapshot["links"]
@@ -70,7 +72,7 @@ def film_of(events: Iterable[Event]) -> dict[str, Any]:
             snapshot = now
             if pictures < PICTURES_MAX:
                 pictures += 1
-                frames.append({"t": round(at_s, 3), "picture": _picture(snapshot, told)})
+                frames.append({"t": round(at_s, 3), "picture": _picture(snapshot, relevant)})
     if sent := sampler.take()[0]:
         frames.append({"t": round(next_s, 3), "pulses": sent})
     frames.append({"t": round((stamp_wall_ms(ordered[-1].stamp) - started_ms) / 1000, 3)})
@@ -79,19 +81,19 @@ def film_of(events: Iterable[Event]) -> dict[str, Any]:
 
 
 class Recording(PictureView):
-    """The view of a recorded run; its time bar begins at the start. Raises :class:`BadRequest` for an empty journal."""
+    """A widget that plays back a journal from its start. Raises :class:`BadRequest` for an empty journal."""
 
     film = traitlets.Dict().tag(sync=True)
 
     def __init__(self, events: Iterable[Event], *, title: str = "") -> None:
-        found = film_of(events)
-        pictures = [frame["picture"] for frame in found["frames"] if "picture" in frame]
+        film = film_of(events)
+        pictures = [frame["picture"] for frame in film["frames"] if "picture" in frame]
         for picture in pictures:
             picture["title"] = title or f"Recorded run · {plural(len(picture['nodes']), 'node')}"
         self._moments = Moments()
         for picture in pictures:
             self._moments.add(picture, {"owners": [], "arcs": []})
-        super().__init__(picture=pictures[0], ring={"owners": [], "arcs": []}, film=found)
+        super().__init__(picture=pictures[0], ring={"owners": [], "arcs": []}, film=film)
 
     def _moving(self) -> str:
         return svg_of(*self._moments.latest(), before=self._moments.before())
@@ -110,7 +112,7 @@ def _names(events: Iterable[Event]) -> list[str]:
     return sorted(names, key=natural)
 
 
-def _first(names: list[str], events: list[Event], started_ms: int) -> dict[str, Any]:
+def _initial_snapshot(names: list[str], events: list[Event], started_ms: int) -> dict[str, Any]:
     starting = {event.node for event in events if event.kind == "node_started"}
     speaking = {event.node for event in events}
     masters = [event for event in events if event.kind == "master"]
@@ -131,24 +133,24 @@ def _first(names: list[str], events: list[Event], started_ms: int) -> dict[str, 
     }  # fmt: skip
 
 
-def _changed(snapshot: dict[str, Any], event: Event) -> dict[str, Any]:
-    """The snapshot after one event."""
+def _apply_event(snapshot: dict[str, Any], event: Event) -> dict[str, Any]:
+    """Return the snapshot that results from applying one event."""
     nodes = {node["name"]: dict(node) for node in snapshot["nodes"]}
     links = snapshot["links"]
     node = nodes.get(event.node)
     if event.kind in ("node_started", "node_ready") and node is not None:
         node.update(alive=True, life="running", state="online", suspect=[])
     elif event.kind in ("node_stopping", "node_failed") and node is not None:
-        node.update(alive=False, life="crashed")  # who stops in order publishes neither
+        node.update(alive=False, life="crashed")  # a graceful shutdown publishes neither of these events
     elif event.kind == "fault":
-        links = _struck(event.data["fault"], event.data.get("arguments") or {}, nodes, links)
+        links = _apply_fault(event.data["fault"], event.data.get("arguments") or {}, nodes, links)
     return apply_states({**snapshot, "nodes": list(nodes.values()), "links": links}, [event])
 
 
-def _struck(
+def _apply_fault(
     word: str, arguments: Mapping[str, Any], nodes: dict[str, dict[str, Any]], links: list[dict[str, Any]]
 ) -> list[dict[str, Any]]:
-    """What a fault does to its node, in place; returns the links that are cut afterwards."""
+    """Apply a fault to its node's entry in ``nodes``, and return the links that are blocked afterwards."""
     node = nodes.get(str(arguments.get("node", "")))
     if node is not None:
         match word:
@@ -173,6 +175,6 @@ def _struck(
     ]
 
 
-def _picture(snapshot: dict[str, Any], told: list[Event]) -> dict[str, Any]:
-    past = Past(told[-EVENTS_MAX:], started_ms=snapshot["started_ms"])
+def _picture(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any]:
+    past = Past(events[-EVENTS_MAX:], started_ms=snapshot["started_ms"])
     return {**cluster_picture(Drawn(snapshot), past), "can": [], "ticker": []}

@@ -1,8 +1,8 @@
-"""Thousands of events a second, ten to twenty updates: what each update tells.
+"""Condenses thousands of events per second into the live view's ten to twenty updates per second.
 
-Pure: events and snapshots go in, plain dictionaries come out; no clock, no thread. Between two updates the
-:class:`Sampler` counts messages per link and kind (the picture animates a few and widens the link by the count), hands
-everything readable to the :class:`~gostore.viz.ticker.Ticker`, and keeps every change of state. :class:`Gauges`
+The module is pure: it converts events and snapshots to dictionaries, and uses no clock or thread. Between two updates,
+the :class:`Sampler` counts messages per link and kind (the view animates a few and widens the link according to the
+count), passes readable events to the :class:`~gostore.viz.ticker.Ticker`, and keeps every state change. :class:`Gauges`
 turns cumulative counters into rates over the last minute.
 """
 
@@ -21,43 +21,43 @@ from gostore.viz.sides import too_few
 from gostore.viz.ticker import Ticker
 
 LINKS_MAX: Final = 2000
-"""Links counted between two updates (a full mesh of 40 nodes has 1,560)."""
+"""Maximum number of (sender, receiver, kind) counters between two updates. A full mesh of 40 nodes has 1,560 links."""
 PULSES_MAX: Final = 120
-"""Links told in one update: the busiest, and what was dropped."""
+"""Maximum number of links whose traffic one update reports. The busiest links and dropped messages take priority."""
 GAUGE_POINTS_MAX: Final = 60
-"""Points of a gauge: the last minute at one a second."""
+"""Number of data points that a gauge keeps: the last minute, at one point per second."""
 
-# Functions by which nodes copy what they hold to each other, by service.
+# The remote functions that replicate data between nodes, by service.
 _REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get"), "raft": ("messages",)}
-# The view's own questions are not what it shows.
+# Services that carry the view's own requests, whose messages are not shown.
 _WATCHING: Final = ("admin", "journal")
 
 
 class Sampler:
-    """What happened since the last update."""
+    """Accumulates message counts, ticker lines and state changes between two updates of the live view."""
 
     def __init__(self, ticker: Ticker | None = None) -> None:
         self.ticker = ticker or Ticker()
         self.time_s = 0.0
-        """Since the cluster's start, of the latest event."""
+        """The time of the latest event, in seconds since the cluster started."""
         self._links: dict[tuple[str, str, str], tuple[int, float]] = {}
         self._states: list[Event] = []
 
     def add(self, event: Event) -> None:
-        """Take one event; constant time, bounded memory."""
+        """Record one event, in constant time and bounded memory."""
         data = event.data
         at_s = (stamp_wall_ms(event.stamp) - (self.ticker.started_ms or 0)) / 1000
-        # Several nodes' events come in batches: their time goes on with the latest.
+        # Events of different nodes arrive in batches, out of order, so the time only ever moves forward.
         self.time_s = at_s if self.ticker.started_ms and at_s > self.time_s else self.time_s
         match event.kind:
-            # A response has no service; its request was shown.
+            # A response names no service, and its request was already shown.
             case "recv" if data["service"] not in _WATCHING and data.get("frame") != "response":
                 self._count(data["from"], event.node, kind_of(data["service"], data["function"]), at_s)
             case "drop" if data["peer"]:
                 self._count(event.node, data["peer"], "drop", at_s)
             case "chunk_copied":
                 self._count(data["source"], event.node, "copy", at_s)
-            # What may change the next snapshot much, so that it is taken at once.
+            # These events can change the cluster's state, so they trigger an immediate snapshot.
             case (
                 "member" | "suspect" | "refute" | "master" | "view" | "node_started" | "node_stopping"
                 | "raft_leader" | "raft_snapshot" | "raft_configuration" | "fault"
@@ -73,20 +73,20 @@ class Sampler:
 
     @property
     def quiet(self) -> bool:
-        """Nothing since the last call of :meth:`take` but nodes that ask each other whether they are alive."""
+        """Whether the only activity since the last :meth:`take` was membership gossip and failure detection."""
         return not self._states and not self.ticker.changed and all(kind == "gossip" for _, _, kind in self._links)
 
     def take(self) -> tuple[list[list[Any]], list[dict[str, Any]], list[Event]]:
-        """Since the last call: pulses ``[from, to, kind, count, time_s]``, ticker lines new or changed, state events.
+        """Return and reset the activity since the last call: (pulses, new or changed ticker lines, state events).
 
-        The caller must take often: state events are never dropped.
+        A pulse is ``[from, to, kind, count, time_s]``. Call this method often, because state events are never dropped.
         """
         links, self._links = self._links, {}
         states, self._states = self._states, []
         busiest = sorted(links.items(), key=lambda item: (-item[1][0], item[0]))
         chosen = busiest[:PULSES_MAX]
         if len(busiest) > PULSES_MAX:
-            # A dropped message among thousands of calls is what one must not miss.
+            # A dropped message must stay visible even among thousands of calls.
             rare = [item for item in busiest if item[0][2] == "drop"][: PULSES_MAX // 2]
             chosen = rare + [item for item in busiest if item not in rare][: PULSES_MAX - len(rare)]
         pulses = [[a, b, kind, count, at_s] for (a, b, kind), (count, at_s) in chosen]
@@ -94,13 +94,13 @@ class Sampler:
 
 
 def kind_of(service: str, function: str) -> str:
-    """``gossip`` (membership), ``copy`` (replication) or ``call``: the pulse's shape and colour."""
+    """Classify a message for its animation: ``gossip`` (membership), ``copy`` (replication) or ``call``."""
     if service == "cls":
         return "gossip"
     return "copy" if function in _REPLICATION.get(service, ()) else "call"
 
 
-# gauge -> (label, the counters added up per node, colour name in the style sheet)
+# gauge -> (label, the node counters that it sums)
 GAUGES: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "calls": ("calls/s", ("calls",)),
     "gossip": ("gossip/s", ("gossip",)),
@@ -110,19 +110,19 @@ GAUGES: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
 
 
 class Gauges:
-    """Rates from cumulative counters, a point a second, the last minute of them."""
+    """Computes the live view's gauges: rates from cumulative counters, one point per second for the last minute."""
 
     def __init__(self, points_max: int = GAUGE_POINTS_MAX) -> None:
         self.points: dict[str, deque[float]] = {name: deque(maxlen=points_max) for name in GAUGES}
         self.below = 0
-        """Copies of chunks that are missing now."""
+        """The number of chunk copies that are currently missing."""
         self._copies = 0
         self._repaired = True
         self._time_s: float | None = None
         self._counts: dict[tuple[str, int, str], int] = {}
 
     def add(self, snapshot: Mapping[str, Any]) -> None:
-        """Take a snapshot; one of no later time is ignored."""
+        """Add the data points for a snapshot. A snapshot that is not newer than the previous one is ignored."""
         time_s = float(snapshot.get("time_s", 0.0))
         if self._time_s is not None and time_s <= self._time_s:
             return
@@ -132,7 +132,7 @@ class Gauges:
         for name, (_, counters) in GAUGES.items():
             if counters:
                 grown = sum(
-                    # A node that was not there before started from zero; one that restarted has a new incarnation.
+                    # A new node counts from zero, and so does a restarted one: its incarnation is part of the key.
                     max(count - self._counts.get(key, 0), 0)
                     for key, count in counts.items()
                     if key[2] in counters
@@ -143,25 +143,25 @@ class Gauges:
         self._time_s, self._counts = time_s, counts
 
     def _missing(self, snapshot: Mapping[str, Any]) -> int:
-        """What repair has found missing; and before it has looked, what the dead nodes held and nobody has copied."""
+        """Estimate the missing chunk copies: repair's count or, before repair has run, the copies on dead nodes."""
         repair = snapshot.get("repair") or {}
-        found = int(repair.get("missing", 0))
+        reported = int(repair.get("missing", 0))
         down = [node for node in snapshot["nodes"] if not node.get("alive", True) and node.get("life") != "stopped"]
         held = sum(int(node.get("chunks", 0)) for node in snapshot["nodes"] if node not in down)
         lost = sum(int(node.get("chunks", 0)) for node in down)
-        if short := too_few(snapshot):  # every node that is left holds everything, and repair has nowhere to copy to
-            return max(found, short * held // sum(bool(node.get("alive", True)) for node in snapshot["nodes"]))
+        if short := too_few(snapshot):  # every remaining node holds every chunk, so repair has no target for new copies
+            return max(reported, short * held // sum(bool(node.get("alive", True)) for node in snapshot["nodes"]))
         if not lost:
             self._copies, self._repaired = held, True
-            return found
-        if repair.get("active") or found:
+            return reported
+        if repair.get("active") or reported:
             self._repaired = False
         elif not self._repaired:
-            self._copies = 0  # repair has looked, and finished
-        return max(found, min(self._copies - held, lost), 0)
+            self._copies = 0  # repair has run and finished
+        return max(reported, min(self._copies - held, lost), 0)
 
     def shown(self) -> list[dict[str, Any]]:
-        """Per gauge ``{"id", "label", "text", "points"}``; ``text`` is the newest point."""
+        """Return ``{"id", "label", "text", "points"}`` for each gauge. ``text`` is the newest point, formatted."""
         return [
             {"id": name, "label": label, "text": figure(points[-1] if points else 0.0), "points": list(points)}
             for (name, (label, _)), points in zip(GAUGES.items(), self.points.values(), strict=True)
@@ -169,7 +169,7 @@ class Gauges:
 
 
 def figure(value: float) -> str:
-    """A number of the size people read: ``8,412``, ``3.1``, ``0``."""
+    """Format a number for display, with a decimal only below 10: ``8,412``, ``3.1``, ``0``."""
     return f"{value:,.0f}" if value >= 10 or value == int(value) else f"{value:.1f}"
 
 
@@ -183,9 +183,9 @@ def _counts(snapshot: Mapping[str, Any]) -> dict[tuple[str, int, str], int]:
 
 
 def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any]:
-    """The snapshot, brought up to date with what nodes published since; the same object when nothing changed.
+    """Return the snapshot updated with the state changes in ``events``, or the same object if nothing changed.
 
-    The picture then changes at once, and the next snapshot confirms it.
+    This lets the view react immediately; the next snapshot then confirms the change.
     """
     nodes: dict[str, dict[str, Any]] = {node["name"]: dict(node) for node in snapshot["nodes"]}
     master, epoch = snapshot.get("master"), snapshot.get("epoch", 0)
@@ -199,11 +199,12 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
             case "refute" if member is not None:
                 member["suspect"] = []
             case "member" if member is not None and data["epoch"] >= epoch:
-                # An older epoch is late news of a node that lags behind.
+                # An event with an older epoch is a late report from a lagging node.
                 member["state"], member["suspect"] = str(data["state"]).lower(), []
                 epoch = data["epoch"]
             case "fault" if data["fault"] in DEADLY:
-                # The next snapshot waits for the answers of the dead; until then the others would only suspect them.
+                # Show the death at once: the next snapshot is delayed by timeouts on the dead nodes, and until then
+                # they would only appear as suspected.
                 for name in struck(data.get("arguments") or {}, list(nodes)):
                     nodes[name]["alive"] = False
             case "master" if data["epoch"] >= epoch:
@@ -213,10 +214,10 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
                     with_leader(group, data["leader"], data["term"]) if group["name"] == data["group"] else group
                     for group in groups
                 ]
-    found = {**snapshot, "nodes": list(nodes.values()), "master": master, "epoch": epoch, "groups": groups}
-    return snapshot if found == {"master": None, "epoch": 0, "groups": [], **snapshot} else found
+    updated = {**snapshot, "nodes": list(nodes.values()), "master": master, "epoch": epoch, "groups": groups}
+    return snapshot if updated == {"master": None, "epoch": 0, "groups": [], **snapshot} else updated
 
 
 def with_traffic(picture: Picture, gauges: Gauges, ticker: Ticker) -> Picture:
-    """The picture with its gauges and the ticker's lines, newest first."""
+    """Return the picture with the gauges and the ticker's lines (newest first) added."""
     return {**picture, "gauges": gauges.shown(), "ticker": ticker.lines()[::-1]}

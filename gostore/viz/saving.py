@@ -1,7 +1,8 @@
-"""Pictures as files: ``picture.save("run.pdf")``, also ``.svg`` and ``.png``.
+"""Saves diagrams as ``.pdf``, ``.svg`` or ``.png`` files: ``picture.save("run.pdf")``.
 
-The project's pictures are SVG documents of a few elements with plain attributes. matplotlib, which is a dependency
-anyway, draws these in the other formats: the same on every system, with its own TrueType fonts, which it embeds.
+GoStore's diagrams are SVG documents that use only a few element types and presentation attributes. matplotlib, which is
+already a dependency, renders them in the other formats. The result is the same on every system, because matplotlib
+embeds its own TrueType fonts.
 """
 
 from __future__ import annotations
@@ -25,22 +26,26 @@ SVG: Final = "{http://www.w3.org/2000/svg}"
 INHERITED: Final = ("fill", "stroke", "stroke-width", "font-size", "font-weight", "text-anchor")
 
 FONTS: Final[Any] = {"pdf.fonttype": 42, "ps.fonttype": 42, "svg.hashsalt": "gostore"}
-"""TrueType fonts in a PDF file: many publishers refuse Type 3, matplotlib's default. The names within an SVG file are
-the same each time."""
+"""Matplotlib settings for saving. PDF files get TrueType fonts, because many publishers reject matplotlib's default,
+Type 3. A fixed salt makes the ids in an SVG file reproducible.
+"""
 
 UNDATED: Final = {"pdf": {"CreationDate": None}, "svg": {"Date": None}}
-"""A file would differ each time by its date."""
+"""Metadata overrides, by file format, that omit the creation date so that saved files are reproducible."""
 
 
 def save(svg: str, path: str | Path) -> Path:
-    """Write an SVG document to a file of one of :data:`KINDS`. Raises ``ValueError`` for another, and ``OSError``."""
+    """Save an SVG document as a PDF, PNG or SVG file, according to the suffix of ``path``, and return the path.
+
+    Raises ``ValueError`` for any other suffix, and ``OSError``.
+    """
     path = checked(path)
     if path.suffix.lower() == ".svg":
         path.write_text(svg, encoding="utf-8")
         return path
     from matplotlib.figure import Figure
 
-    root = ElementTree.fromstring(svg)  # noqa: S314 - our own
+    root = ElementTree.fromstring(svg)  # noqa: S314 - we generated this SVG
     width, height = (float(number) for number in root.attrib["viewBox"].split()[2:])
     figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH))
     ax = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
@@ -51,30 +56,36 @@ def save(svg: str, path: str | Path) -> Path:
 
 
 def checked(path: str | Path) -> Path:
-    """Raises ``ValueError`` for a kind of file that pictures cannot be."""
+    """Return ``path`` as a ``Path``. Raises ``ValueError`` unless it ends in ``.pdf``, ``.png`` or ``.svg``."""
     path = Path(path)
     if path.suffix.lower() not in KINDS:
-        raise ValueError(f"{path}: the name of a picture's file ends in {', '.join(KINDS[:-1])} or {KINDS[-1]}")
+        raise ValueError(
+            f"{path}: unsupported file type; use a name that ends in {', '.join(KINDS[:-1])} or {KINDS[-1]}"
+        )
     return path
 
 
 def draw(root: ElementTree.Element, ax: Axes, place: Transform) -> None:
-    """Draw an SVG document on axes. ``place``: from its pixels to where they are in the figure."""
+    """Draw an SVG document on matplotlib axes. ``place`` transforms its pixels to display coordinates."""
     _Pen(ax, root, place).draw(root, {"fill": "#000000", "font-size": "12"}, place, 0.0)
 
 
 class _Pen:
-    """Draws elements in their order, which those of one ``zorder`` keep."""
+    """Renders SVG elements on matplotlib axes. All get the same ``zorder``, which preserves the document's order."""
 
-    def __init__(self, ax: Axes, root: ElementTree.Element, place: Transform) -> None:
+    def __init__(self, ax: Axes, root: ElementTree.Element, transform: Transform) -> None:
         self._ax = ax
-        (left, _), (right, _) = place.transform([(0, 0), (1, 0)])
+        (left, _), (right, _) = transform.transform([(0, 0), (1, 0)])
         self._point = float(right - left) * 72 / ax.figure.dpi
-        """A pixel of the document in points of the figure, for lines and letters."""
+        """The size of one SVG pixel in points of the figure, used to scale line widths and fonts."""
         self._patterns = {pattern.get("id"): pattern for pattern in root.iter(f"{SVG}pattern")}
 
-    def draw(self, element: ElementTree.Element, outer: Mapping[str, str], place: Transform, turned: float) -> None:
-        """``outer``: what the element inherits; its group is at ``place``, and ``turned`` by so many degrees."""
+    def draw(self, element: ElementTree.Element, outer: Mapping[str, str], transform: Transform, turned: float) -> None:
+        """Draw an element and its children.
+
+        ``outer`` holds the inherited style attributes, ``transform`` belongs to the enclosing group, and ``turned`` is
+        its rotation in degrees.
+        """
         from matplotlib.transforms import Affine2D
 
         style = {**outer} | {name: element.attrib[name] for name in INHERITED if name in element.attrib}
@@ -83,37 +94,37 @@ class _Pen:
         if change and change[1] == "rotate":
             turned = float(change[2])
         elif change and change[1] == "translate":
-            place = Affine2D().translate(float(change[2]), float(change[3] or 0)) + place
+            transform = Affine2D().translate(float(change[2]), float(change[3] or 0)) + transform
         match element.tag.removeprefix(SVG):
             case "svg" | "g":
                 for child in element:
-                    self.draw(child, style, place, turned)
+                    self.draw(child, style, transform, turned)
             case "text":
-                self._text(element, own, place, turned)
+                self._text(element, own, transform, turned)
             case "path" | "rect" | "circle" | "line" | "polyline":
-                self._shape(_outline(element), own, place)
+                self._shape(_outline(element), own, transform)
 
-    def _shape(self, outline: Outline, own: Mapping[str, str], place: Transform) -> None:
+    def _shape(self, outline: Outline, own: Mapping[str, str], transform: Transform) -> None:
         from matplotlib.colors import to_rgba
         from matplotlib.patches import PathPatch
 
         fill, stroke = own["fill"], own.get("stroke", "none")
         if fill.startswith("url(#"):
-            self._texture(outline, fill[5:-1], place)
+            self._texture(outline, fill[5:-1], transform)
             return
         if stroke.startswith("url(#"):
             stroke, own = "#ffffff", {**own, "stroke-dasharray": "2 3"}
         wide = float(own.get("stroke-width", 1)) * self._point
         dashes = [float(part) * self._point / wide for part in own.get("stroke-dasharray", "").split()]
         self._ax.add_artist(PathPatch(
-            outline, transform=place, zorder=1, linewidth=0 if stroke == "none" else wide,
+            outline, transform=transform, zorder=1, linewidth=0 if stroke == "none" else wide,
             facecolor="none" if fill == "none" else to_rgba(fill, float(own.get("fill-opacity", 1))),
             edgecolor="none" if stroke == "none" else to_rgba(stroke, float(own.get("stroke-opacity", 1))),
             linestyle=(0, dashes) if dashes else "-", capstyle="butt",
         ))  # fmt: skip
 
-    def _texture(self, outline: Outline, name: str, place: Transform) -> None:
-        """The tiles of a pattern, as far as they are within the outline."""
+    def _texture(self, outline: Outline, name: str, transform: Transform) -> None:
+        """Fill the outline with tiles of the SVG pattern ``name``."""
         import numpy
         from matplotlib.patches import PathPatch
         from matplotlib.path import Path as Outline
@@ -128,19 +139,19 @@ class _Pen:
         corners = numpy.array([(x * size, y * size) for x in columns for y in rows])
         tiles = Outline((corners[:, None] + tile.vertices).reshape(-1, 2), numpy.tile(tile.codes, len(corners)))
         patch = PathPatch(
-            tiles, transform=place, zorder=1, facecolor="none", edgecolor=line["stroke"],
+            tiles, transform=transform, zorder=1, facecolor="none", edgecolor=line["stroke"],
             linewidth=float(line["stroke-width"]) * self._point,
         )  # fmt: skip
         self._ax.add_artist(patch)
-        patch.set_clip_path(outline, place)
+        patch.set_clip_path(outline, transform)
 
-    def _text(self, element: ElementTree.Element, own: Mapping[str, str], place: Transform, turned: float) -> None:
-        """Its parts one after the other: each may have a colour and a weight of its own."""
+    def _text(self, element: ElementTree.Element, own: Mapping[str, str], transform: Transform, turned: float) -> None:
+        """Draw a text element span by span, since each span may have its own colour and weight."""
         from matplotlib.font_manager import FontProperties
         from matplotlib.textpath import text_to_path
 
         if own.get("stroke", "none") != "none":
-            return  # the outline below a text, which is drawn once more without
+            return  # skip the halo behind a text; the text itself is a separate element
         parts = [(element.text or "", own)]
         for part in element:
             parts += [(part.text or "", {**own, **part.attrib}), (part.tail or "", own)]
@@ -153,7 +164,7 @@ class _Pen:
             weight = "bold" if int(style.get("font-weight", 400)) >= 600 else "normal"
             font = FontProperties(family="DejaVu Sans", size=size, weight=weight)
             self._ax.text(
-                x, y, text, transform=place, color=style["fill"], fontproperties=font, parse_math=False,
+                x, y, text, transform=transform, color=style["fill"], fontproperties=font, parse_math=False,
                 ha=side, va="baseline", rotation=-turned, rotation_mode="anchor", zorder=1,
             )  # fmt: skip
             x += text_to_path.get_text_width_height_descent(text, font, ismath=False)[0] / self._point
@@ -174,17 +185,17 @@ def _outline(shape: ElementTree.Element) -> Outline:
     reader, pen = SVGPath(), RecordingPen()
     reader.root = shape
     reader.draw(pen)
-    steps = [(codes[step], place) for step, places in pen.value if step in codes for place in places or [(0.0, 0.0)]]
-    return Outline([place for _, place in steps], [code for code, _ in steps])
+    steps = [(codes[step], point) for step, points in pen.value if step in codes for point in points or [(0.0, 0.0)]]
+    return Outline([point for _, point in steps], [code for code, _ in steps])
 
 
-# of matplotlib
+# saving matplotlib figures
 
 
 def save_figure(figure: Figure, path: str | Path, *, exact: bool = False) -> Path:
-    """Write a figure of matplotlib to a file of one of :data:`KINDS`. Raises as :func:`save` does.
+    """Save a matplotlib figure as a PDF, PNG or SVG file. Raises the same errors as :func:`save`.
 
-    ``exact``: it fits into its size, which the file gets; others are cut to what is drawn.
+    If ``exact`` is true, the file has exactly the figure's size. Otherwise it is cropped to the content.
     """
     path = checked(path)
     write_figure(figure.savefig, path, dpi=PNG_DPI, bbox_inches=None if exact else "tight")
@@ -192,7 +203,7 @@ def save_figure(figure: Figure, path: str | Path, *, exact: bool = False) -> Pat
 
 
 def write_figure(savefig: Callable[..., None], target: Any, **options: Any) -> None:
-    """Call matplotlib's ``savefig`` so that the same figure gives the same bytes, with TrueType fonts in a PDF file."""
+    """Call matplotlib's ``savefig`` with settings that make the file reproducible and embed TrueType fonts in a PDF."""
     from matplotlib import rc_context, rcParams
 
     kind = options.get("format") or Path(str(target)).suffix[1:] or rcParams["savefig.format"]

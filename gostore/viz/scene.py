@@ -1,9 +1,9 @@
-"""From a graph to what is drawn: the one description that the widget, the SVG and the matplotlib figure share.
+"""Builds the view model that the widget, the SVG renderer and the matplotlib figure all draw.
 
-A *picture* is a dictionary of JSON values, ready to be drawn: names, words, colours, places in -1..1; the front end
-formats nothing and knows nothing of clusters. The *ring* stands apart, because it is large and changes with the epoch
-only: ``{"owners": [id...], "arcs": [[start, width, first, second...]...]}`` with places as parts of a turn and owners
-as indices. (JavaScript has no 64-bit integers: tokens end here.)
+A *picture* is a dictionary of JSON values that is ready to draw: names, labels, colours, and coordinates in -1..1. The
+front end formats nothing and knows nothing about clusters. The *ring* is separate, because it is large and changes only
+with the epoch: ``{"owners": [id...], "arcs": [[start, width, first, second...]...]}``, with positions as fractions of a
+turn and owners as indices. Ring tokens are not passed on, as JavaScript's numbers cannot hold 64-bit integers.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 
 LAYOUTS: Final = ("auto", "ring", "spring")
 NODE_EDGES_MAX: Final = 4000
-"""Edges drawn of a student's graph; a picture of more says nothing."""
+"""Maximum number of edges drawn for a user's graph. A drawing with more would be unreadable."""
 ASIDE: Final = 0.18
-"""Between two parallel edges, as a part of their length."""
+"""The spacing between two parallel edges, as a fraction of their length."""
 
 _COLOR = re.compile(r"#[0-9a-fA-F]{3,8}|[a-zA-Z]{1,32}")
 _DRAWN = ("color", "pos", "look", "label", "x", "y", "counters", "share")
@@ -41,7 +41,7 @@ Picture = dict[str, Any]
 
 
 def ring_of(graph: nx.DiGraph | Drawn) -> dict[str, Any]:
-    """The token ring of a cluster's graph; without arcs for any other graph."""
+    """Return the drawing data for the token ring of a cluster's graph. For any other graph it has no arcs."""
     owners = [str(node) for node in graph]
     index = {name: i for i, name in enumerate(owners)}
     arcs: list[list[float]] = []
@@ -53,9 +53,9 @@ def ring_of(graph: nx.DiGraph | Drawn) -> dict[str, Any]:
 
 
 def cluster_picture(graph: nx.DiGraph | Drawn, past: Past | None = None) -> Picture:
-    """The picture of a cluster's graph (:func:`gostore.viz.graph.graph_of`), without traffic, gauges and events.
+    """Build the view model of a cluster's graph (:func:`gostore.viz.graph.graph_of`), without traffic or gauges.
 
-    ``past``: what led to it, for the story and the answers. All that names a state comes from one
+    ``past`` holds the recent events, for the headline and the "why?" explanations. All displayed states come from one
     :class:`~gostore.viz.moment.Moment`.
     """
     about = graph.graph
@@ -91,21 +91,24 @@ def cluster_picture(graph: nx.DiGraph | Drawn, past: Past | None = None) -> Pict
 
 
 def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> Picture:
-    """The picture of any networkx graph.
+    """Build the view model of any networkx graph.
 
-    Node attributes that are drawn: ``label``, ``color`` (CSS colour, or a number: one colour per number), ``state``
-    (text under the label), ``look`` (of :data:`gostore.viz.moment.LOOKS`), ``pos`` (x, y); all others are listed when
-    the node is selected. Edge attributes: ``color``, ``width`` (pixels), ``label``, ``dashed``. ``layout``: ``ring``
-    puts the nodes on a circle in their order, ``spring`` is networkx's force layout with a fixed seed, ``auto`` takes
-    the nodes' ``pos``, else ``ring`` up to eight nodes, else ``spring``. Raises ``ValueError`` for another layout.
+    These node attributes are drawn: ``label``, ``color`` (a CSS colour, or a number, where equal numbers get the same
+    colour), ``state`` (text under the label), ``look`` (a value of :data:`gostore.viz.moment.LOOKS`) and ``pos`` (x,
+    y). All others are listed when the node is selected. The edge attributes are ``color``, ``width`` (pixels),
+    ``label`` and ``dashed``.
+
+    The layout ``ring`` puts the nodes on a circle in their order, and ``spring`` is networkx's force layout with a
+    fixed seed. ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
+    ``spring``. Raises ``ValueError`` for any other layout.
     """
     names = list(graph)
     ids = node_ids(names)
-    places, sprung = _places(graph, names, layout)
+    positions, force_layout = _positions(graph, names, layout)
     tints = _tints([_color_of(graph.nodes[name]) for name in names])
     nodes = [
-        _plain_node(ids[name], graph.nodes[name], place, tint)
-        for name, place, tint in zip(names, places, tints, strict=True)
+        _plain_node(ids[name], graph.nodes[name], position, tint)
+        for name, position, tint in zip(names, positions, tints, strict=True)
     ]
     edges = list(graph.edges(data=True))
     tint_of = dict(zip(names, tints, strict=True))
@@ -118,10 +121,10 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
         "status": "live",
         "chips": [],
         "nodes": nodes,
-        "stretch": sprung,
+        "stretch": force_layout,
         "links": [
             _edge(ids[a], ids[b], data, directed=graph.is_directed(), tint=tint_of[a]) | {"aside": aside}
-            for (a, b, data), aside in zip(edges[:NODE_EDGES_MAX], _asides(edges[:NODE_EDGES_MAX]), strict=True)
+            for (a, b, data), aside in zip(edges[:NODE_EDGES_MAX], _edge_bends(edges[:NODE_EDGES_MAX]), strict=True)
         ],
         "summary": [],
         "consensus": None,
@@ -133,9 +136,10 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
 
 
 def walls_of(moment: Moment, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:
-    """The walls of a partition: one around each side but the one that decides, as [start, width] in turns, clockwise.
+    """Return the boundaries to draw around each side of a partition except the first (the majority, if any).
 
-    A wall ends between two neighbours on the circle. Nodes that are down may stand within it.
+    Each is [start, width] in clockwise turns, and ends between two neighbouring nodes on the circle. It may also
+    enclose nodes that are down.
     """
     side_of = {name: i for i, side in enumerate(moment.sides) for name in side.nodes}
     count = len(nodes)
@@ -143,10 +147,10 @@ def walls_of(moment: Moment, nodes: Sequence[Mapping[str, Any]]) -> list[list[fl
     row = [(slot, side) for slot, side in slots if side is not None]
     walls = []
     for i in range(1, len(moment.sides)):
-        starts = [place for place, (_, side) in enumerate(row) if side == i and row[place - 1][1] != i]
-        for place in starts:
-            length = next(n for n in range(len(row)) if row[(place + n) % len(row)][1] != i)
-            first, last = row[place][0], row[(place + length - 1) % len(row)][0]
+        starts = [index for index, (_, side) in enumerate(row) if side == i and row[index - 1][1] != i]
+        for index in starts:
+            length = next(n for n in range(len(row)) if row[(index + n) % len(row)][1] != i)
+            first, last = row[index][0], row[(index + length - 1) % len(row)][0]
             walls.append([round((first - 0.5) / count % 1, 5), round(((last - first) % count + 1) / count, 5)])
     return walls
 
@@ -160,7 +164,7 @@ def plural(count: int, word: str) -> str:
 
 
 def size(count: float) -> str:
-    """Bytes for people, in powers of 1,000: ``14 kB``."""
+    """Format a number of bytes with decimal units, such as ``14 kB``."""
     for unit in ("B", "kB", "MB", "GB"):
         if count < 1000:
             return f"{count:.0f} {unit}" if count >= 10 or unit == "B" else f"{count:.1f} {unit}"
@@ -259,7 +263,7 @@ def _summary(moment: Moment) -> list[list[str]]:
     if about.get("world"):
         facts.append(["world", str(about["world"])])
     if about.get("kind") == "protocol":
-        # What a student wants to know first: how many messages of which type.
+        # Show the number of messages of each type first, as that interests students most.
         rows = about.get("messages", ())  # a recorded run has none
         return facts + [[row["type"], f"{row['sent']:,} sent · {size(row['bytes'])}"] for row in rows]
     facts.append(["master", moment.master or "none"])
@@ -297,69 +301,69 @@ def _link(a: Hashable, b: Hashable, data: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def node_ids(names: Sequence[Hashable]) -> dict[Hashable, str]:
-    """A text for each node; ``repr`` where two nodes read the same (1 and "1")."""
+    """Return a unique string id for each node: its ``str``, or its ``repr`` where those collide (1 and "1")."""
     texts = Counter(map(str, names))
     return {name: str(name) if texts[str(name)] == 1 else repr(name) for name in names}
 
 
-def _places(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
-    """Where the nodes stand, and whether a force layout put them there."""
+def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
+    """Return the nodes' positions, and whether a force layout computed them."""
     if layout not in LAYOUTS:
         raise ValueError(f"layout = {layout!r}: allowed are {', '.join(LAYOUTS)}")
-    given = [place for name in names if (place := _given_place(graph.nodes[name])) is not None]
-    if layout == "auto" and names and len(given) == len(names):
-        # A screen counts downwards, and so do the places of a cluster's own graph.
+    positions = [position for name in names if (position := _given_position(graph.nodes[name])) is not None]
+    if layout == "auto" and names and len(positions) == len(names):
+        # Flip the y axis, which points down on screen. A cluster's graph already uses screen coordinates.
         up = 1.0 if "sides" in graph.graph else -1.0
-        return _fit([(x, up * y) for x, y in given]), False
+        return _fit([(x, up * y) for x, y in positions]), False
     if layout == "ring" or (layout == "auto" and len(names) <= 8) or len(names) < 2:
         return circle(len(names)), False
     import networkx as nx
 
-    found = nx.spring_layout(graph, seed=1, k=1.6 / math.sqrt(len(names)))
-    xs, ys = ([float(found[name][axis]) for name in names] for axis in (0, 1))
+    spring = nx.spring_layout(graph, seed=1, k=1.6 / math.sqrt(len(names)))
+    xs, ys = ([float(spring[name][axis]) for name in names] for axis in (0, 1))
     return list(zip(_spread(xs), _spread(ys), strict=True)), True
 
 
-def _given_place(data: Mapping[str, Any]) -> tuple[float, float] | None:
-    """``pos`` as networkx has it, also as text; ``x`` and ``y`` from GraphML; a position from GEXF."""
-    place: Any = data.get("pos")
+def _given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:
+    """Read a node's position from ``pos`` (pair or string), GraphML's ``x`` and ``y``, or GEXF; None if it has none."""
+    position: Any = data.get("pos")
     viz = data.get("viz")
-    if place is None and isinstance(viz, Mapping):
-        place = viz.get("position")
-    if isinstance(place, Mapping):
-        place = place.get("x"), place.get("y")
-    if isinstance(place, str):  # as Graphviz has it
-        place = re.findall(r"-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?", place)
-    if place is None:
-        place = data.get("x"), data.get("y")
+    if position is None and isinstance(viz, Mapping):
+        position = viz.get("position")
+    if isinstance(position, Mapping):
+        position = position.get("x"), position.get("y")
+    if isinstance(position, str):  # Graphviz's format
+        position = re.findall(r"-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?", position)
+    if position is None:
+        position = data.get("x"), data.get("y")
     try:
-        return float(place[0]), float(place[1])
+        return float(position[0]), float(position[1])
     except (TypeError, ValueError, IndexError, KeyError):
         return None
 
 
-def _asides(edges: Sequence[tuple[Any, Any, Any]]) -> list[float]:
-    """How far each edge is bent aside, so that parallel ones can be seen; of a loop, its number."""
+def _edge_bends(edges: Sequence[tuple[Any, Any, Any]]) -> list[float]:
+    """Return how far to bend each edge so that parallel edges do not overlap. For a self-loop, return its index."""
     groups: dict[frozenset[Any], list[int]] = {}
-    for place, (a, b, _) in enumerate(edges):
-        groups.setdefault(frozenset((a, b)), []).append(place)
+    for index, (a, b, _) in enumerate(edges):
+        groups.setdefault(frozenset((a, b)), []).append(index)
     asides = [0.0] * len(edges)
-    for ends, places in groups.items():
-        first = edges[places[0]][0]
-        for number, place in enumerate(places):
-            bend = ASIDE * (number - (len(places) - 1) / 2)
-            asides[place] = number if len(ends) == 1 else bend if edges[place][0] == first else -bend
+    for ends, indexes in groups.items():
+        first = edges[indexes[0]][0]
+        for number, index in enumerate(indexes):
+            bend = ASIDE * (number - (len(indexes) - 1) / 2)
+            asides[index] = number if len(ends) == 1 else bend if edges[index][0] == first else -bend
     return asides
 
 
 def _spread(values: Sequence[float]) -> list[float]:
-    """Moved and scaled to fill -1..1."""
+    """Shift and scale the values so that they span -1..1."""
     low, high = min(values), max(values)
     return [(2 * value - low - high) / ((high - low) or 1.0) for value in values]
 
 
 def _fit(places: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
-    """Moved and scaled (both axes alike) into -1..1; places that fit already stay."""
+    """Shift and scale points into -1..1, keeping the aspect ratio. Points that already fit well are unchanged."""
     if all(abs(x) <= 1 and abs(y) <= 1 for x, y in places) and any(max(abs(x), abs(y)) > 0.6 for x, y in places):
         return list(places)
     xs, ys = [x for x, _ in places], [y for _, y in places]
@@ -369,7 +373,7 @@ def _fit(places: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
 
 
 def _color_of(data: Mapping[str, Any]) -> Any:
-    """A node's own colour, or the one from a GEXF file."""
+    """Return a node's ``color`` attribute, or else its colour from a GEXF file."""
     viz = data.get("viz")
     return viz.get("color") if "color" not in data and isinstance(viz, Mapping) else data.get("color")
 
@@ -377,14 +381,14 @@ def _color_of(data: Mapping[str, Any]) -> Any:
 _LETTERS: Final = {
     "b": "blue", "g": "green", "r": "red", "c": "cyan", "m": "magenta", "y": "yellow", "k": "black", "w": "white",
 }  # fmt: skip
-"""Matplotlib's short names, which networkx takes."""
+"""Maps matplotlib's one-letter colour names, which networkx accepts, to CSS names."""
 _TAB10: Final = ("#1f77b4", "#ff7f0e", "#2ca02c", "#d62728", "#9467bd", "#8c564b", "#e377c2", "#7f7f7f", "#bcbd22",
                  "#17becf")  # fmt: skip
 _TAB_NAMES: Final = ("blue", "orange", "green", "red", "purple", "brown", "pink", "gray", "olive", "cyan")
 
 
 def _css(value: Any) -> str:
-    """A colour as networkx takes it (a name, or red, green and blue from 0 to 1), or as GEXF files have it; else ""."""
+    """Convert a networkx colour (a name, or RGB values from 0 to 1) or a GEXF colour to CSS; "" if it is neither."""
     if isinstance(value, str):
         if value.startswith("tab:") and value[4:] in _TAB_NAMES:
             return _TAB10[_TAB_NAMES.index(value[4:])]
@@ -403,18 +407,18 @@ def _css(value: Any) -> str:
 
 
 def _tints(given: Sequence[Any]) -> list[str]:
-    """Colours as they are, numbers as members of the palette, blue without either: colours that differ mean it."""
+    """Return a CSS colour for each value: colours as given, numbers mapped to the palette, and blue otherwise."""
     values = sorted({float(value) for value in given if _is_number(value)})
     by_number = dict(zip(values, colors(len(values)), strict=True))
     return [by_number[float(value)] if _is_number(value) else _css(value) or OKABE_ITO[0] for value in given]
 
 
 def _is_number(value: Any) -> bool:
-    """Also of NumPy and pandas; a missing value is none."""
+    """Return whether a value is a real number, including NumPy and pandas types, but not NaN or a bool."""
     return type(value) is not bool and isinstance(value, numbers.Real) and not math.isnan(value)
 
 
-def _plain_node(node_id: str, data: Mapping[str, Any], place: tuple[float, float], tint: str) -> dict[str, Any]:
+def _plain_node(node_id: str, data: Mapping[str, Any], position: tuple[float, float], tint: str) -> dict[str, Any]:
     facts = [[str(key), _short(value)] for key, value in data.items() if key not in _DRAWN]
     return {
         "id": node_id,
@@ -422,8 +426,8 @@ def _plain_node(node_id: str, data: Mapping[str, Any], place: tuple[float, float
         "state": str(data.get("state", "")),
         "look": data["look"] if data.get("look") in LOOKS.values() else "ok",
         "color": tint,
-        "x": round(place[0], 5),
-        "y": round(place[1], 5),
+        "x": round(position[0], 5),
+        "y": round(position[1], 5),
         "master": False,
         "facts": facts,
     }
@@ -432,7 +436,8 @@ def _plain_node(node_id: str, data: Mapping[str, Any], place: tuple[float, float
 def _edge(a: str, b: str, data: Mapping[str, Any], *, directed: bool, tint: str) -> dict[str, Any]:
     color, width = data.get("color"), data.get("width")
     if width is None and "share" in data:
-        # The edges of a cluster's graph tell whose keys go where: the first owner's colour, as wide as their share.
+        # In a cluster's graph an edge means replication: use the first owner's colour, and a width that grows with the
+        # share of the ring.
         color, width = color or tint, 0.5 + 16 * data["share"]
     return {
         "a": a,

@@ -1,9 +1,10 @@
-"""Scenes for a lecture: each prepares a cluster, makes its own load, asks the room, and stops at the decisive moment.
+"""Scripted lecture demos ("scenes"): each sets up a cluster under load, asks the audience a question and injects a
+fault.
 
-Theory of operation. A scene runs in a thread of its own and talks to the cluster as any client does. What it wants to
-show is a small dictionary in the picture (``scene``): the front end draws the question, takes the room's choice, holds
-the time bar at the moment that the scene names, and sends "go on". The right answer is not written down here: it comes
-from what the cluster has just done, such as which files could be read.
+Theory of operation. A scene runs in its own thread and uses the cluster like any client. It publishes its state as a
+small dictionary in the picture (``scene``). The front end displays the question, collects the audience's choice, pauses
+the time bar at the decisive moment, and sends a message to continue. The correct answer is not hard-coded: it is
+derived from the cluster's actual behaviour, such as which files could be read.
 """
 
 from __future__ import annotations
@@ -28,42 +29,42 @@ FILE_SIZE_BYTES: Final = 20_000
 LOAD_PAUSE_S: Final = 0.15
 NODES_MIN: Final = 3
 FAILS: Final = (GoStoreError, OSError, TimeoutError)
-"""What the cluster may answer when something is wanted of it."""
+"""The exceptions that a request to the cluster may raise, and that the view handles."""
 
 ANSWER_TIMEOUT_S: Final = 3600.0
-"""A room that does not go on for an hour has gone home."""
+"""Seconds that a demo waits for the presenter to continue. After an hour the lecture is assumed to be over."""
 EVENT_TIMEOUT_S: Final = 60.0
 READ_TIMEOUT_S: Final = 30.0
 STUCK_TIMEOUT_S: Final = 8.0
-"""What cannot be read within this time waits for a majority."""
+"""A file that cannot be read within this many seconds is taken to be unavailable for lack of a quorum."""
 ELECTION_TIMEOUT_S: Final = 60.0
 
 
 class Ended(Exception):
-    """The scene was closed."""
+    """Raised in a lecture demo's thread to abort it when the user closes the demo."""
 
 
 class OneToken(HashRing):
-    """Consistent hashing with one token a node."""
+    """Consistent hashing with one token per node."""
 
     def __init__(self, nodes: Any, replicas: int, tokens_per_node: int) -> None:
         super().__init__(nodes, replicas, 1)
 
 
 class HundredTokens(HashRing):
-    """Consistent hashing with a hundred tokens a node."""
+    """Consistent hashing with a hundred tokens per node."""
 
     def __init__(self, nodes: Any, replicas: int, tokens_per_node: int) -> None:
         super().__init__(nodes, replicas, 100)
 
 
 def own_nodes(cluster: Any) -> list[str]:
-    """The nodes that this process may kill and start: in a class, the teacher's."""
+    """Return the nodes that this process may kill and restart. In a classroom cluster, these are the teacher's."""
     return [name for name in cluster.nodes if cluster.world != "classroom" or is_anchor(name)]
 
 
 def repair(cluster: Any) -> None:
-    """Heal the network, and let all nodes run that this process may start."""
+    """Heal the network, and resume or restart every node that this process controls."""
     cluster.faults.heal_sync()
     for name in own_nodes(cluster):
         life = cluster.nodes[name].life
@@ -75,12 +76,14 @@ def repair(cluster: Any) -> None:
 
 @dataclass(frozen=True)
 class Question:
+    """A multiple-choice question that a lecture demo asks the audience."""
+
     text: str
     choices: Sequence[str]
 
 
 class Stage:
-    """What a scene works with: the cluster, its files, and the screen."""
+    """The context of a running lecture demo: the cluster, its test files, and callbacks that control the display."""
 
     def __init__(self, cluster: Any, show: Callable[..., None], wait: Callable[[], None]) -> None:
         self.cluster, self._show, self._wait = cluster, show, wait
@@ -89,7 +92,7 @@ class Stage:
         self.master = ""
 
     def prepare(self) -> None:
-        """Every node runs, the network is whole, and the files are there."""
+        """Restore all nodes and links, write the test files, and wait until the cluster has settled."""
         repair(self.cluster)
         self.cluster.wait_settled_sync()
         for path in self.files:
@@ -99,7 +102,7 @@ class Stage:
 
     @contextlib.contextmanager
     def load(self) -> Iterator[None]:
-        """Clients that write all the time; what fails is written again."""
+        """Write files continuously in a background thread while the context is open. Failed writes are ignored."""
         ended = threading.Event()
 
         def write() -> None:
@@ -115,14 +118,14 @@ class Stage:
             yield
         finally:
             ended.set()
-            thread.join(READ_TIMEOUT_S)  # a write that is under way would bring its directory back
+            thread.join(READ_TIMEOUT_S)  # a write still in flight would recreate the directory after the cleanup
 
     def others(self) -> list[str]:
         return [name for name in self.names if name != self.master]
 
     @contextlib.contextmanager
     def stop_at(self, words: str, *victims: str) -> Iterator[None]:
-        """Do something to nodes, and hold the picture when one of them is suspected, until the room goes on."""
+        """Wrap the injection of a fault: pause the view once a victim is suspected, until the presenter continues."""
         since = self.cluster.events.position
         yield
         with contextlib.suppress(Timeout):
@@ -136,7 +139,7 @@ class Stage:
         self._show(step="act", text="", t=None)
 
     def readable(self, timeout_s: float) -> int:
-        """How many of the files can be read within this time."""
+        """Return how many of the test files can be read within ``timeout_s`` seconds."""
 
         async def can_read(path: str) -> bool:
             with contextlib.suppress(*FAILS):
@@ -151,7 +154,7 @@ class Stage:
         return int(self.cluster.run(all_at_once()))
 
     def spread(self) -> float:
-        """How many times the smallest share of the ring the largest one is."""
+        """Return the ratio of the largest to the smallest share of the ring that a node owns."""
         shares: dict[str, float] = dict.fromkeys(self.names, 0.0)
         for start, end, owners in self.cluster.snapshot_sync()["arcs"]:
             shares[owners[0]] = shares.get(owners[0], 0.0) + width_of(start, end)
@@ -159,19 +162,22 @@ class Stage:
 
 
 Ending = tuple[int, str]
-"""Which choice was right, and what happened."""
+"""The outcome of a lecture demo: the index of the correct choice, and a description of what happened."""
 
 
 @dataclass(frozen=True)
 class Scene:
-    """``ask``: the question for the room. ``play``: does what the title says, and returns the :data:`Ending`."""
+    """A scripted lecture demo.
+
+    ``ask`` returns the question for the audience. ``play`` runs the experiment and returns its :data:`Ending`.
+    """
 
     title: str
     ask: Callable[[Stage], Question]
     play: Callable[[Stage], Ending]
     nodes_min: int = NODES_MIN
     in_class: bool = True
-    """Whether a classroom can play it, whose students' nodes are not the teacher's."""
+    """Whether the demo can run in a classroom cluster, where the teacher does not control the students' nodes."""
 
 
 def _ask_death(stage: Stage) -> Question:
@@ -198,7 +204,7 @@ def _play_death(stage: Stage) -> Ending:
 def _ask_cut(stage: Stage) -> Question:
     alone = stage.others()[-1]
     return Question(
-        f"{alone} is cut off from all others, but clients can still reach it. One asks {alone} to write a file.",
+        f"{alone} is cut off from all others, but clients can still reach it. A client asks it to write a file.",
         (f"{alone} writes it.", f"{alone} does not write it.", f"{alone} passes it on to the others."),
     )
 
@@ -216,7 +222,7 @@ def _play_cut(stage: Stage) -> Ending:
         sure = getattr(error, "definite", False)
         return 1, (
             f"{alone} has no majority, and did not write. "
-            f"{'It is certain that nothing was written.' if sure else 'It cannot say more.'}"
+            f"{'It is certain that nothing was written.' if sure else 'The client cannot be sure of that.'}"
         )
     return 0, f"{alone} has written the file."
 
@@ -235,7 +241,7 @@ def _play_leader(stage: Stage) -> Ending:
     since = events.position
     with stage.stop_at(
         f"{{node}} has received no heartbeat from {old} for a while. Each node waits for a random time; "
-        "the first whose time is over asks for votes.",
+        "the first to time out asks for votes.",
         old,
     ):
         stage.cluster.faults.kill_sync(old)
@@ -261,7 +267,7 @@ def _ask_two(stage: Stage) -> Question:
 def _play_two(stage: Stage) -> Ending:
     pair = stage.others()[-2:]
     with stage.stop_at(
-        f"{{node}} misses an answer. With {names_of(pair)}, some groups have lost two of their three voters.",
+        f"{{node}} gets no answer. Without {names_of(pair)}, some groups have lost two of their three voters.",
         *pair,
     ):
         for victim in pair:
@@ -275,7 +281,7 @@ def _play_two(stage: Stage) -> Ending:
     stage.cluster.wait_settled_sync()
     later = stage.readable(READ_TIMEOUT_S)
     return right, (
-        f"{count or 'None'} of {FILES}. The rest has copies left, but no majority that knows the latest version. "
+        f"{count or 'None'} of {FILES}. The others still have copies, but no majority knows their latest version. "
         f"After both nodes came back, {later} of {FILES} could be read."
     )
 
@@ -284,16 +290,17 @@ def _ask_tokens(stage: Stage) -> Question:
     stage.cluster.install_sync("placement", OneToken)
     return Question(
         "Each node has one token, and owns the ring up to it. How much larger is the largest share than the smallest?",
-        ("not twice", "two to four times", "more than four times"),
+        ("less than twice", "two to four times", "more than four times"),
     )
 
 
 def _play_tokens(stage: Stage) -> Ending:
-    one = stage.spread()
+    with_one = stage.spread()
     stage.cluster.install_sync("placement", HundredTokens)
-    many = stage.spread()
-    return 0 if one < 2 else 1 if one <= 4 else 2, (
-        f"{one:.1f} times. Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: {many:.1f} times."
+    with_hundred = stage.spread()
+    return 0 if with_one < 2 else 1 if with_one <= 4 else 2, (
+        f"{with_one:.1f} times. Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: "
+        f"{with_hundred:.1f} times."
     )
 
 
@@ -307,7 +314,7 @@ SCENES: Final = (
 
 
 class Director:
-    """Plays one scene at a time. ``changed`` is called whenever :attr:`shown` is another."""
+    """Runs one lecture demo at a time in a background thread, and calls ``changed`` whenever :attr:`shown` changes."""
 
     def __init__(self, cluster: Any, changed: Callable[[], None]) -> None:
         self._cluster, self._changed = cluster, changed
@@ -315,12 +322,14 @@ class Director:
         self._go = threading.Event()
         self._ended = threading.Event()
         self.shown: dict[str, Any] | None = None
-        """``title``, ``step`` (``prepare``, ``ask``, ``act``, ``pause``, ``end`` or ``failed``), ``text``,
-        ``question``, ``choices``, ``chosen``, ``right``, and ``t``: where the time bar is held, in seconds."""
+        """The state of the running demo for the front end, or None. Its keys are ``title``, ``step`` (``prepare``,
+        ``ask``, ``act``, ``pause``, ``end`` or ``failed``), ``text``, ``question``, ``choices``, ``chosen``, ``right``,
+        and ``t`` (the time, in seconds, at which the time bar is paused).
+        """
 
     @staticmethod
     def titles(cluster: Any) -> list[str]:
-        """The scenes that a cluster can play: real processes, which belong to this one."""
+        """Return the titles of the demos that a cluster can run. Demos need real nodes that this process controls."""
         world = getattr(cluster, "world", "")
         if world not in ("processes", "classroom") or not hasattr(cluster, "fs"):
             return []
@@ -328,7 +337,7 @@ class Director:
         return [scene.title for scene in fitting if len(own_nodes(cluster)) >= scene.nodes_min]
 
     def start(self, title: str) -> None:
-        """Play a scene from the beginning; one that is being played ends."""
+        """Start the demo with this title from the beginning, closing any demo that is running."""
         scene = next((scene for scene in SCENES if scene.title == title), None)
         if scene is None or title not in self.titles(self._cluster):
             return
@@ -346,7 +355,7 @@ class Director:
         self._thread.start()
 
     def choose(self, number: Any) -> None:
-        """The room's answer; it goes on with it."""
+        """Record the index of the answer that the audience chose, and let the demo continue."""
         choices = self.shown["choices"] if self.shown and self.shown["step"] == "ask" else ()
         if type(number) is int and 0 <= number < len(choices):
             self._show(chosen=number)
@@ -356,7 +365,7 @@ class Director:
         self._go.set()
 
     def close(self) -> None:
-        """End the scene; the cluster is repaired in its thread."""
+        """Close the running demo. Its thread then restores the cluster."""
         self._ended.set()
         self._go.set()
         if self.shown is not None:
@@ -369,7 +378,7 @@ class Director:
             self._changed()
 
     def _run(self, scene: Scene, ended: threading.Event, before: threading.Thread | None) -> None:
-        go = self._go  # the next scene has another one
+        go = self._go  # keep a reference: the next demo replaces `self._go`
 
         def wait() -> None:
             go.wait(ANSWER_TIMEOUT_S)
@@ -383,18 +392,18 @@ class Director:
 
         stage = Stage(self._cluster, show, wait)
         try:
-            if before is not None:  # it still repairs the cluster
+            if before is not None:  # the previous demo's thread may still be restoring the cluster
                 before.join(ANSWER_TIMEOUT_S)
             stage.prepare()
             with stage.load():
-                asked = scene.ask(stage)
+                question = scene.ask(stage)
                 if not ended.is_set():
                     go.clear()
-                show(step="ask", text="", question=asked.text, choices=list(asked.choices))
+                show(step="ask", text="", question=question.text, choices=list(question.choices))
                 wait()
                 show(step="act")
-                right, words = scene.play(stage)
-                show(step="end", right=right, text=words)
+                right, outcome = scene.play(stage)
+                show(step="end", right=right, text=outcome)
             wait()
         except Ended:
             pass
@@ -405,7 +414,7 @@ class Director:
                 self._restore(scene)
 
     def _restore(self, scene: Scene) -> None:
-        """Leave the cluster as it was found."""
+        """Undo a demo's changes: heal its faults, restore the default placement and delete the test files."""
         repair(self._cluster)
         if scene.ask is _ask_tokens:
             self._cluster.install_sync("placement", None)

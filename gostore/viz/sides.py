@@ -1,7 +1,7 @@
-"""The sides of a partition, and which of them can decide. Pure: from the snapshot's links and groups.
+"""Pure functions that find the sides of a network partition in a snapshot, and which side has a quorum.
 
-Two nodes are on one side when messages pass between them both ways, directly or through others. A side decides for a
-group of consensus when it holds a majority of the voters.
+Two nodes are on the same side if messages pass between them in both directions, directly or through other nodes. A side
+has the quorum of a Raft group if it holds a majority of the group's voters.
 """
 
 from __future__ import annotations
@@ -13,7 +13,11 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """``decides``: who is a member of the cluster, and so where data lie. ``shards``: how many it can write to."""
+    """One side of a network partition: a set of running nodes that can reach each other.
+
+    ``decides`` is true if the side has a quorum of the masters' group, which controls membership and therefore data
+    placement. ``shards`` is the number of shards that it can write to.
+    """
 
     nodes: tuple[str, ...]
     decides: bool
@@ -21,41 +25,41 @@ class Side:
 
 
 def sides_of(snapshot: Mapping[str, Any]) -> tuple[Side, ...]:
-    """The sides, the one that decides first; empty while every node that runs can reach every other."""
+    """Return the sides of the partition, the one with the quorum first; empty if all running nodes are connected."""
     running = [node["name"] for node in snapshot["nodes"] if node.get("alive", True) and not node.get("paused")]
     cut = {(link["from"], link["to"]) for link in snapshot.get("links", ()) if is_cut(link)}
     if not cut:
         return ()
-    left, found = list(running), []
-    while left:
-        side, next_ones = [], [left.pop(0)]
-        while next_ones:
-            node = next_ones.pop()
+    unvisited, components = list(running), []
+    while unvisited:
+        side, frontier = [], [unvisited.pop(0)]
+        while frontier:
+            node = frontier.pop()
             side.append(node)
-            near = [other for other in left if (node, other) not in cut and (other, node) not in cut]
-            left = [other for other in left if other not in near]
-            next_ones += near
-        found.append([name for name in running if name in side])
-    if len(found) < 2:
+            neighbours = [other for other in unvisited if (node, other) not in cut and (other, node) not in cut]
+            unvisited = [other for other in unvisited if other not in neighbours]
+            frontier += neighbours
+        components.append([name for name in running if name in side])
+    if len(components) < 2:
         return ()
-    sides = [_side(nodes, snapshot) for nodes in found]
+    sides = [_side(nodes, snapshot) for nodes in components]
     return tuple(sorted(sides, key=lambda side: (not side.decides, -len(side.nodes), running.index(side.nodes[0]))))
 
 
 def is_cut(link: Mapping[str, Any]) -> bool:
-    """Whether nothing passes."""
+    """Return whether a link drops all messages."""
     return bool(link.get("blocked")) or link.get("drop", 0.0) >= 1.0
 
 
 def voters_of(snapshot: Mapping[str, Any]) -> Sequence[str]:
-    """Who votes on who is a member: a few nodes, not all of a large cluster."""
+    """Return the voters of the masters' group, which decides membership; all nodes if that group is unknown."""
     groups = snapshot.get("groups") or ()
     masters = next((group["voters"] for group in groups if group["name"] == "masters"), None)
     return masters or [node["name"] for node in snapshot["nodes"]]
 
 
 def too_few(snapshot: Mapping[str, Any]) -> int:
-    """How many copies of everything are missing because fewer nodes run than there should be copies; 0: none."""
+    """Return how many replicas every item lacks because fewer nodes are running than the replication factor."""
     members = [n for n in snapshot["nodes"] if n.get("life") != "stopped" and n["state"] != "left"]
     running = sum(bool(node.get("alive", True)) for node in members)
     return max(min(snapshot.get("replicas") or 0, len(members)) - running, 0) if running else 0
@@ -69,5 +73,5 @@ def _side(nodes: Sequence[str], snapshot: Mapping[str, Any]) -> Side:
 
 
 def majority(nodes: Sequence[str], voters: Sequence[str]) -> bool:
-    """Whether more than half of the voters are among these nodes."""
+    """Return whether ``nodes`` includes more than half of ``voters``."""
     return 2 * sum(voter in nodes for voter in voters) > len(voters)

@@ -1,6 +1,6 @@
-"""What the live view asks of a cluster: a snapshot, a stream of events, and where a key lives.
+"""The interface that the live view requires of a cluster: snapshots, a stream of events, and key lookups.
 
-Every testbed fits; so does a recorded journal, or an object of five lines in a test.
+Every testbed implements it, and so can a recorded journal or a small stub in a test.
 """
 
 from __future__ import annotations
@@ -12,29 +12,37 @@ from gostore.core.events import Event
 
 
 class EventSource(Protocol):
+    """The part of a journal's interface that the live view uses: recent events, and a subscription to new ones."""
+
     def recent(self, count: int, *, kinds: Iterable[str]) -> Iterable[Event]:
-        """The last ``count`` events of these kinds, oldest first."""
+        """Return the last ``count`` events of these kinds, oldest first."""
         ...
 
     def subscribe(self, callback: Callable[[Event], None]) -> Callable[[], None]:
-        """Call back for every event from now on, in any thread; returns the function that ends it."""
+        """Call ``callback`` for every new event, from any thread. Return a function that cancels this."""
         ...
 
 
 class ViewSource(Protocol):
-    """All three calls may come from any thread and must return, or raise, within a few seconds."""
+    """A cluster as the live view needs it: a source of events, snapshots and key locations.
+
+    Its three methods may be called from any thread, and must return or raise within a few seconds.
+    """
 
     @property
     def journal(self) -> EventSource: ...
 
     def snapshot_sync(self) -> dict[str, Any]:
-        """The cluster now; the schema is in :mod:`gostore.viz.graph`."""
+        """Return the cluster's current state, in the schema of :mod:`gostore.viz.graph`."""
         ...
 
     def locate_sync(self, key: str) -> Mapping[str, Any]:
-        """``{"token": 16 hex digits, "owners": [name...]}`` of a key."""
+        """Return a key's position on the ring as ``{"token": 16 hex digits, "owners": [name...]}``."""
         ...
 
     def locate_file_sync(self, path: str) -> Mapping[str, Any]:
-        """The same of a file's entry, and its ``chunks``: ``{"chunk", "token", "owners", "held"}`` each."""
+        """Return the ``token`` and ``owners`` of a file's entry, and its ``chunks``.
+
+        Each chunk is ``{"chunk", "token", "owners", "held"}``.
+        """
         ...

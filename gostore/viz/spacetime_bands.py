@@ -1,4 +1,4 @@
-"""Space-time diagrams: what lasts on a node, from one row to another."""
+"""Computes the bands of a space-time diagram: the intervals in which a node has a fault or holds a lock."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ INSIDE, BOTH = "inside", "both"
 
 @dataclass(frozen=True, slots=True)
 class Band:
-    """Something that lasts, on one node, from one row to another, both included.
+    """A shaded interval on one node's line in a space-time diagram, from row ``first`` to row ``last`` inclusive.
 
-    ``look``: a fault (down, paused, network, disk), ``inside`` while a client holds a lock, ``both`` while another one
-    does, too.
+    ``look`` is a fault (``down``, ``paused``, ``network``, ``disk``), ``inside`` while the node's client holds a lock,
+    or ``both`` while another client holds the same lock.
     """
 
     node: str
@@ -35,65 +35,65 @@ class Band:
 def bands_of(
     causality: Causality, faults: Sequence[Event], rows: Sequence[Event], nodes: Sequence[str]
 ) -> tuple[Band, ...]:
-    """Each from the row of its begin, or the first, to that of its end, or the last."""
+    """Return the fault and lock bands of a diagram, clipped to the range of its ``rows``."""
     if not rows:
         return ()
     started = [event for event in causality.events if event.kind == "node_started"]
-    asked = [event for event in causality.events if event.kind in ("request", "reply")]
+    client_events = [event for event in causality.events if event.kind in ("request", "reply")]
     times = [event.time_s for event in rows]
-    timely = times == sorted(times)
+    sorted_by_time = times == sorted(times)
 
     def key(event: Event) -> tuple[float, int]:
-        """By what the rows are in order."""
-        return (event.time_s if timely else 0.0, causality.position(event))
+        """Return the sort key by which the diagram's rows are ordered."""
+        return (event.time_s if sorted_by_time else 0.0, causality.position(event))
 
     keys = [key(event) for event in rows]
     bands = _Bands(keys, nodes)
     for event in sorted([*faults, *started], key=key):
         bands.take(event, key(event))
     bands.close((float("inf"), 0), (DOWN, PAUSED, NETWORK, DISK))
-    found = [*bands.closed, *_inside(sorted(asked, key=key), key, keys, nodes)]
-    return tuple(sorted(found, key=lambda band: (band.first, nodes.index(band.node), band.look, band.last)))
+    all_bands = [*bands.closed, *_critical_sections(sorted(client_events, key=key), key, keys, nodes)]
+    return tuple(sorted(all_bands, key=lambda band: (band.first, nodes.index(band.node), band.look, band.last)))
 
 
 Place = tuple[float, int]
 
 
-def _inside(
+def _critical_sections(
     asked: Sequence[Event], key: Callable[[Event], Place], rows: Sequence[Place], nodes: Sequence[str]
 ) -> Iterator[Band]:
-    """Who holds a lock: from the answer to "enter" until the client asks to leave; and where two do."""
+    """Yield a band for each critical section, from the grant to the release request, and one for each overlap."""
     wanted: dict[tuple[str, Any], str] = {}
     since: dict[tuple[str, str], Place] = {}
     held: list[tuple[str, str, Place, Place]] = []
     for event in asked:
         name, operation = event.data["name"], (event.node, event.data["operation"])
         if event.kind == "request":
-            what = " ".join(["inside", *event.data["args"]])
+            lock_label = " ".join(["inside", *event.data["args"]])
             if name in ENTER:
-                wanted[operation] = what
-            elif name in LEAVE and (event.node, what) in since:
-                held.append((event.node, what, since.pop((event.node, what)), key(event)))
+                wanted[operation] = lock_label
+            elif name in LEAVE and (event.node, lock_label) in since:
+                held.append((event.node, lock_label, since.pop((event.node, lock_label)), key(event)))
         elif lets_in(event):
             since[event.node, wanted.get(operation, "inside")] = key(event)
-    held += [(node, what, begun, (float("inf"), 0)) for (node, what), begun in since.items()]
-    held = [one for one in held if one[0] in nodes and one[2] <= rows[-1] and one[3] >= rows[0]]
+    held += [(node, lock_label, begun, (float("inf"), 0)) for (node, lock_label), begun in since.items()]
+    held = [section for section in held if section[0] in nodes and section[2] <= rows[-1] and section[3] >= rows[0]]
 
     def band(node: str, look: str, begun: Place, ended: Place, label: str) -> Iterator[Band]:
         first, last = bisect_left(rows, begun), bisect_right(rows, ended) - 1
         if first <= last:
             yield Band(node, look, first, last, label)
 
-    for node, what, begun, ended in held:
-        yield from band(node, INSIDE, begun, ended, what)
+    for node, lock_label, begun, ended in held:
+        yield from band(node, INSIDE, begun, ended, lock_label)
         for other, same, other_begun, other_ended in held:
             first, last = max(begun, other_begun), min(ended, other_ended)
-            if (other, same) == (other, what) and other != node and first < last:
-                yield from band(node, BOTH, first, last, f"{other} is {what}, too")
+            if (other, same) == (other, lock_label) and other != node and first < last:
+                yield from band(node, BOTH, first, last, f"{other} is {lock_label}, too")
 
 
 class _Bands:
-    """Follows the faults from the first on; what began before the first row may still last."""
+    """Builds the fault bands by replaying all faults in order, as one that began before the first row may last."""
 
     def __init__(self, keys: list[tuple[float, int]], nodes: Sequence[str]) -> None:
         self.closed: list[Band] = []
@@ -113,22 +113,22 @@ class _Bands:
         elif (look := _look(kind, arguments)) is not None:
             if look in (DOWN, DISK):
                 self.close(at, (look,), node, None if look == DOWN else str(kind))
-            if not _ends(arguments):
+            if not _has_zero_strength(arguments):
                 words = words_of(event)
                 self._open += [(at, name, look, str(kind), words) for name in struck(arguments, self._nodes)]
 
     def close(
         self, at: tuple[float, int], looks: Sequence[str], node: str | None = None, fault: str | None = None
     ) -> None:
-        still = []
+        still_open = []
         for band in self._open:
-            begun, name, look, kind, label = band
+            start, name, look, kind, label = band
             if look not in looks or node not in (None, name) or fault not in (None, kind):
-                still.append(band)
-            elif begun <= self._keys[-1] and at >= self._keys[0]:
+                still_open.append(band)
+            elif start <= self._keys[-1] and at >= self._keys[0]:
                 last = min(bisect_left(self._keys, at), len(self._keys) - 1)
-                self.closed.append(Band(name, look, bisect_left(self._keys, begun), last, label))
-        self._open = still
+                self.closed.append(Band(name, look, bisect_left(self._keys, start), last, label))
+        self._open = still_open
 
 
 def _look(kind: Any, arguments: Mapping[str, Any]) -> str | None:
@@ -142,21 +142,23 @@ def _look(kind: Any, arguments: Mapping[str, Any]) -> str | None:
 
 
 def telling(faults: Iterable[Event]) -> list[Event]:
-    """Without those that change nothing: a delay of 0 s, or a disk that syncs as usual and was not slow."""
+    """Return the faults without those that have no effect, such as a delay of 0 s or resetting a healthy disk."""
     slow: set[tuple[str, Any]] = set()
-    found = []
+    effective = []
     for event in faults:
         kind, arguments = event.data.get("fault"), event.data.get("arguments", {})
         disk = event.node, arguments.get("node")
-        idle = _ends(arguments) and (kind in NETWORK_FAULTS or (kind == "slow_disk" and disk not in slow))
+        no_effect = _has_zero_strength(arguments) and (
+            kind in NETWORK_FAULTS or (kind == "slow_disk" and disk not in slow)
+        )
         if kind == "slow_disk":
-            (slow.discard if _ends(arguments) else slow.add)(disk)
-        if not idle:
-            found.append(event)
-    return found
+            (slow.discard if _has_zero_strength(arguments) else slow.add)(disk)
+        if not no_effect:
+            effective.append(event)
+    return effective
 
 
-def _ends(arguments: Mapping[str, Any]) -> bool:
-    """Whether a fault with these values changes nothing, or ends one of a disk."""
+def _has_zero_strength(arguments: Mapping[str, Any]) -> bool:
+    """Return whether a fault with these arguments has zero strength, and so does nothing or clears a disk fault."""
     strengths = [arguments[name] for name in ("delay_s", "jitter_s", "probability", "sync_s") if name in arguments]
     return (bool(strengths) and not any(strengths)) or arguments.get("free_bytes", 0) < 0

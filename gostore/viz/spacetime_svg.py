@@ -1,4 +1,4 @@
-"""A space-time diagram as SVG, in plain Python. Colours say what kind of thing it is; shapes say it once more."""
+"""Renders a space-time diagram as SVG in pure Python. Event types differ in both colour and shape."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ ROW_PX: Final = 20
 MARGIN_PX: Final = 16
 TIME_PX: Final = 76
 LABELS_PX_MIN: Final = 300
-"""What the words at the right get at least, if they need it."""
+"""Width, in pixels, that is reserved for the event labels at the right, unless all labels are shorter."""
 PITCH_PX: Final = (34, 96)
-"""Between two nodes' lines: at least, at most."""
+"""Minimum and maximum distance, in pixels, between the lines of two neighbouring nodes."""
 CHARACTER_PX: Final = 6.6
-"""A character of a label, on the safe side: no browser says how wide a text will be."""
+"""A generous estimate of a label character's width in pixels, since no browser is available to measure text."""
 NAME_CHARACTERS: Final = 10
-"""Of a node's name in a label, and where the names stand slanted."""
+"""Maximum number of characters of a node's name in an event label or a slanted column header."""
 ARROW_CHARACTERS: Final = 16
 ARROW_LABELS: Final = (0.35, 0.25, 0.45, 0.6, 0.75, 0.15, 0.5)
-"""Where on an arrow its text may stand, as parts of its length; the best first."""
+"""Candidate positions for the label on a message arrow, as fractions of its length, in order of preference."""
 FOCUS_PX: Final = 26
 TITLE_PX: Final = 19
 BAND_PX: Final = 22
@@ -52,16 +52,16 @@ BANDS: Final = {
     DISK: "disk fault",
 }
 HELD_PX: Final = 9
-"""The width of the bar of a client that is inside."""
+"""Width, in pixels, of the bar that marks a client's critical section."""
 LATE_PX: Final = 22
-"""Between the step after which it was too late, and the next one."""
+"""Extra vertical space, in pixels, for the line that marks the turning point of a failure."""
 LATE: Final = "From here on it is too late."
 TAIL_PX: Final = 26
-"""Below the last event, where somebody is still inside."""
+"""Extra space, in pixels, below the last event if a client is still in its critical section."""
 
 
 class Layout:
-    """Where everything stands, in pixels."""
+    """The pixel coordinates of all parts of a space-time diagram: title, legend, node columns, rows and labels."""
 
     def __init__(self, diagram: SpaceTime) -> None:
         count = max(len(diagram.nodes), 1)
@@ -71,7 +71,7 @@ class Layout:
         self.pitch = min(max(room / count, PITCH_PX[0]), PITCH_PX[1])
         self.left = MARGIN_PX + TIME_PX
         self.labels = self.left + self.pitch * count + 8
-        # Sixteen lines on a narrow page: the page grows rather than that the labels go.
+        # With many nodes and a small width, widen the diagram rather than lose the labels.
         self.width = max(diagram.width_px, round(self.labels + min(words, 200) + MARGIN_PX))
         self.columns = {node: self.left + self.pitch * (i + 0.5) for i, node in enumerate(diagram.nodes)}
         longest = max((len(node) for node in diagram.nodes), default=0)
@@ -102,9 +102,9 @@ class Layout:
 
 
 def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
-    """The diagram as an SVG document of its own width, and 20 pixels high for each event.
+    """Render a space-time diagram as an SVG document, with the diagram's width and 20 pixels for each event.
 
-    ``follows_reader``: dark where the reader prefers that; else always as on paper.
+    If ``follows_reader`` is true, the colours follow the reader's light or dark theme. Otherwise they are always light.
     """
     layout = Layout(diagram)
     words = f"{diagram.title}. {diagram.note}. Nodes: {', '.join(diagram.nodes)}"
@@ -131,7 +131,7 @@ def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
 
 
 def _legend_items(diagram: SpaceTime) -> list[tuple[str, str]]:
-    """(shape, words) of what occurs, and of nothing else."""
+    """Return the legend entries (shape, label) for the symbols that occur in the diagram."""
     items = [("message", "message")] if any(row.source is not None for row in diagram.rows) else []
     if _stubs(diagram):
         items.append(("stub", "the other end is not shown"))
@@ -147,7 +147,7 @@ def _legend_items(diagram: SpaceTime) -> list[tuple[str, str]]:
 
 
 def _stubs(diagram: SpaceTime) -> dict[int, None]:
-    """The rows of messages whose other end is not shown."""
+    """Return the rows of the sends and receives whose other end is not in the diagram."""
     arrived = {row.source for row in diagram.rows}
     dropped = {row.event.cause for row in diagram.rows if row.event.kind == "drop"}
     return {
@@ -159,7 +159,7 @@ def _stubs(diagram: SpaceTime) -> dict[int, None]:
 
 
 def _legend_lines(diagram: SpaceTime, width: float) -> list[list[tuple[float, str, str]]]:
-    """The legend, broken into lines: (x, shape, words)."""
+    """Lay out the legend in lines, each a list of (x, shape, label)."""
     lines: list[list[tuple[float, str, str]]] = []
     x = float(width)
     for shape, words in _legend_items(diagram):
@@ -197,9 +197,9 @@ def _is_marked(diagram: SpaceTime, index: int) -> bool:
 
 
 def _focus(diagram: SpaceTime, layout: Layout) -> list[str]:
-    place = f'x="6" width="{layout.width - 12}" height="{FOCUS_PX}" rx="4"'
+    geometry = f'x="6" width="{layout.width - 12}" height="{FOCUS_PX}" rx="4"'
     return [
-        _of_row(index, f'<rect {ink("focus")} {place} y="{y - FOCUS_PX / 2:g}"/>')
+        _of_row(index, f'<rect {ink("focus")} {geometry} y="{y - FOCUS_PX / 2:g}"/>')
         for index, y in enumerate(layout.ys)
         if _is_marked(diagram, index)
     ]
@@ -210,12 +210,12 @@ def _lifelines(diagram: SpaceTime, layout: Layout) -> list[str]:
         f'<path {ink("s-life")} d="M{x:.1f} {layout.top:g}V{layout.bottom:g}" stroke-width="1.25"/>'
         for x in layout.columns.values()
     ]
-    # Several faults of one kind look like one; where two are inside is drawn last.
+    # Identical bands are drawn once. Violations of mutual exclusion are drawn last, on top.
     looks = {(band.node, band.look, band.first, band.last): band for band in diagram.bands}
     for band in sorted(looks.values(), key=lambda band: list(BANDS).index(band.look), reverse=True):
         x = layout.columns[band.node]
         first, last = layout.ys[band.first], layout.ys[band.last]
-        # To the end of the diagram where it lasts beyond that.
+        # A band that reaches the last row extends to the bottom of the diagram.
         end = layout.bottom if band.last == len(diagram.rows) - 1 else last
         held = band.look in (INSIDE, BOTH)
         start = layout.top if band.first == 0 and not held else first
@@ -225,7 +225,7 @@ def _lifelines(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 
 def _gaps(layout: Layout) -> list[str]:
-    """In the lines, where the names of the nodes are repeated."""
+    """Draw gaps in the node lines, where the node names are repeated."""
     tall = 56 if layout.slanted else 20
     size = f'width="{BAND_PX}" height="{tall}"'
     return [
@@ -236,7 +236,7 @@ def _gaps(layout: Layout) -> list[str]:
 
 
 def _node_names(layout: Layout) -> list[str]:
-    """Above the lines, and again after some rows: a long diagram is scrolled. Arrows pass behind them."""
+    """Draw the node names at the top, and again at intervals for scrolling. Arrows pass behind them."""
     out = []
     for y in layout.names:
         for node, x in layout.columns.items():
@@ -252,7 +252,7 @@ def _node_names(layout: Layout) -> list[str]:
 
 
 def _too_late(diagram: SpaceTime, layout: Layout) -> list[str]:
-    """A line across all nodes, below the step after which the promise could not be saved."""
+    """Draw a line across all nodes below the turning point, the step that made the violation unavoidable."""
     if diagram.too_late is None:
         return []
     row = FOCUS_PX if _is_marked(diagram, diagram.too_late) else ROW_PX
@@ -264,18 +264,18 @@ def _too_late(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 
 def _band(x: float, y: float, width: float, height: float, look: str, title: str) -> str:
-    place = f'x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height:.1f}"'
-    about = f"<title>{escape(title)}</title>" if title else ""
+    geometry = f'x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height:.1f}"'
+    tooltip = f"<title>{escape(title)}</title>" if title else ""
     if look == DOWN:
-        # Hides the line: nobody is there.
-        return f'<rect {ink("paper")} {place}/><rect {ink("fault")} {place} fill-opacity="0.32">{about}</rect>'
+        # Hide the node's line while the node is down.
+        return f'<rect {ink("paper")} {geometry}/><rect {ink("fault")} {geometry} fill-opacity="0.32">{tooltip}</rect>'
     if look in (INSIDE, BOTH):
-        return f'<rect {ink("drop" if look == BOTH else "held")} {place} rx="2">{about}</rect>'
+        return f'<rect {ink("drop" if look == BOTH else "held")} {geometry} rx="2">{tooltip}</rect>'
     opacity, dash = {NETWORK: ("0.15", "3 3"), PAUSED: ("0.10", ""), DISK: ("0.10", "1 3")}[look]
     color = {NETWORK: "drop", PAUSED: "muted", DISK: "storage"}[look]
     return (
-        f'<rect {ink(color)} {place} fill-opacity="{opacity}">{about}</rect>'
-        f'<rect {ink(f"s-{color}")} {place} stroke-opacity="0.7" stroke-dasharray="{dash}"/>'
+        f'<rect {ink(color)} {geometry} fill-opacity="{opacity}">{tooltip}</rect>'
+        f'<rect {ink(f"s-{color}")} {geometry} stroke-opacity="0.7" stroke-dasharray="{dash}"/>'
     )
 
 
@@ -307,16 +307,16 @@ def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
                 names.put(index, *begin, x, y, label_of(send))
         elif index in stubs:
             out.append(_of_row(index, _stub(row.event, x, y, layout)))
-    return out + names.out  # above all arrows
+    return out + names.out  # labels come last, so that they are drawn over all arrows
 
 
 def _of_row(index: int, shapes: str) -> str:
-    """What belongs to one event, for the script that shows its past."""
+    """Group the shapes of one event and tag them with its row, for the script that highlights causal pasts."""
     return f'<g data-row="{index}">{shapes}</g>'
 
 
 class _Names:
-    """What messages say, on their arrows, where there is room. The rows at the right say it in any case."""
+    """Places message labels on arrows where they do not overlap. The labels at the right show the text regardless."""
 
     def __init__(self, diagram: SpaceTime, layout: Layout) -> None:
         self.out: list[str] = []
@@ -325,7 +325,7 @@ class _Names:
         self._boxes += [(x, y - 4, len(node) * 3.8) for y in layout.names[1:] for node, x in layout.columns.items()]
 
     def put(self, row: int, x1: float, y1: float, x2: float, y2: float, label: str) -> None:
-        """Near the sender if possible: arrows to one node meet at the other end."""
+        """Place a label on an arrow, near the sender if possible, because arrows converge at a common receiver."""
         text = _cut(label, ARROW_CHARACTERS)
         half = len(text) * 5.6 / 2 + 2
         for part in ARROW_LABELS if text else ():
@@ -333,13 +333,13 @@ class _Names:
             if all(abs(y - other_y) >= 11 or abs(x - other) >= half + wide for other, other_y, wide in self._boxes):
                 self._boxes.append((x, y, half))
                 box = f'x="{x - half + 2:.1f}" y="{y - 6:.1f}" width="{2 * half - 4:.1f}" height="11" rx="2"'
-                said = _text(x, y + 3, text, "said", anchor="middle")
-                self.out.append(f'<g data-row="{row}"><rect {ink("paper")} {box} fill-opacity="0.85"/>{said}</g>')
+                element = _text(x, y + 3, text, "said", anchor="middle")
+                self.out.append(f'<g data-row="{row}"><rect {ink("paper")} {box} fill-opacity="0.85"/>{element}</g>')
                 return
 
 
 def _stub(event: Event, x: float, y: float, layout: Layout) -> str:
-    """The piece of an arrow whose other end is not shown, towards where it would be."""
+    """Draw a short dashed arrow for a message whose other end is not shown, oriented by that node's column."""
     arriving = event.kind == "recv"
     target = layout.columns.get(str(event.data.get("from" if arriving else "to")), layout.left)
     side = 1 if target > x else -1
@@ -353,8 +353,8 @@ def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
     out = []
     for index, (row, y) in enumerate(zip(diagram.rows, layout.ys, strict=True)):
         event, x = row.event, layout.columns.get(row.event.node)
-        about = f"<title>{escape(f'{event.node}, {event.time_s:.6f} s: {row.words} (event {event.seq})')}</title>"
-        out.append(f'<g data-row="{index}">{about}')
+        tooltip = f"<title>{escape(f'{event.node}, {event.time_s:.6f} s: {row.words} (event {event.seq})')}</title>"
+        out.append(f'<g data-row="{index}">{tooltip}')
         if event.kind == "fault":
             out += _fault(event, y, diagram.nodes, layout)
         elif x is None:
@@ -376,7 +376,7 @@ def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 
 def _fault(event: Event, y: float, nodes: Sequence[str], layout: Layout) -> list[str]:
-    """A line through the nodes that it strikes, with a bar on each."""
+    """Draw a fault as a horizontal line across the affected nodes, with a bar on each."""
     xs = [layout.columns[node] for node in struck(event.data.get("arguments", {}), nodes)]
     if not xs:
         return []
@@ -403,7 +403,7 @@ def _label(row: DiagramRow, y: float, layout: Layout, *, focus: bool) -> str:
     room = layout.characters - len(who) - 1
     quiet = event.kind in ("send", "recv") and not focus
     look = "muted" if quiet else "strong" if focus else {"fault": "fault", "drop": "drop"}.get(event.kind, "ink")
-    # The space is between the parts: librsvg leaves out one at the end of a part.
+    # Put the space between the two spans: librsvg drops a trailing space inside a span.
     name = f"<tspan {ink('muted' if quiet else 'name')}>{escape(who)}</tspan> " if who else ""
     return (
         f'<text x="{layout.labels:.1f}" y="{y + 4:.1f}">{name}'

@@ -1,4 +1,4 @@
-"""Space-time diagrams as lines of text, for a terminal."""
+"""Renders a space-time diagram as plain text, for a terminal."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ KEY: Final = (
     "  o sends   -> arrives   x is dropped   * anything else   # a fault   @ look here\n"
     "  | runs    (blank) down    . paused    : network fault    ; disk fault"
 )
-KEY_INSIDE: Final = "  I inside    ! inside, as another one is"
+KEY_INSIDE: Final = "  I inside    ! inside while another node is"
 
 
 def text_diagram(diagram: SpaceTime) -> str:
-    """The diagram in plain text: a column for each node, an arrow in the row in which a message arrives."""
+    """Render a diagram as text, with a column for each node and an arrow in each row where a message arrives."""
     columns = {node: CELL // 2 + CELL * index for index, node in enumerate(diagram.nodes)}
     width = CELL * len(columns)
     header = "".join(short(node, CELL - 1).center(CELL) for node in diagram.nodes)
@@ -35,8 +35,8 @@ def text_diagram(diagram: SpaceTime) -> str:
         now = f"{row.event.time_s:.6f}"
         track = _track(diagram, index, columns, width)
         focus = ">>" if index in (diagram.focus, *diagram.marked) else "  "
-        told = row.words if row.event.kind == "fault" else f"{row.event.node} {row.words}"
-        lines.append(f"{focus}{now if now != before else '':>10}  {track}  {told}".rstrip())
+        label = row.words if row.event.kind == "fault" else f"{row.event.node} {row.words}"
+        lines.append(f"{focus}{now if now != before else '':>10}  {track}  {label}".rstrip())
         if index == diagram.too_late:
             lines.append(f"  {'too late':>10}  {'~' * width}")
         before = now
@@ -49,7 +49,7 @@ def _track(diagram: SpaceTime, index: int, columns: Mapping[str, int], width: in
     track = [" "] * width
     for node, column in columns.items():
         looks = [band.look for band in diagram.bands if band.node == node and band.first <= index <= band.last]
-        # The gravest shows: who is down is in no network.
+        # Show the most severe band; for example, "down" hides a network fault.
         track[column] = next((_TRACKS[look] for look in _TRACKS if look in looks), "|")
     at = columns.get(row.event.node)
     if row.event.kind == "fault":
@@ -59,8 +59,8 @@ def _track(diagram: SpaceTime, index: int, columns: Mapping[str, int], width: in
         if row.source is not None:
             start = columns.get(diagram.rows[row.source].event.node, at)
             step = 1 if start < at else -1
-            for place in range(start + step, at, step):
-                track[place] = "+" if place in columns.values() else "-"
+            for offset in range(start + step, at, step):
+                track[offset] = "+" if offset in columns.values() else "-"
             track[at - step] = ">" if step > 0 else "<"
         track[at] = (
             "@"

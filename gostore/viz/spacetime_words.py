@@ -1,4 +1,4 @@
-"""Space-time diagrams: what an event is called."""
+"""The labels of events and messages in space-time diagrams."""
 
 from __future__ import annotations
 
@@ -12,36 +12,36 @@ from gostore.viz.ink import printable
 from gostore.viz.scene import plural, size
 
 PROTOCOL: Final = "protocol"
-"""The service of the messages between a user's own nodes."""
+"""The value of the ``service`` field in the events for messages of a user-defined protocol."""
 
 KEYS_SHOWN: Final = 3
 
 ENTER: Final = frozenset({"acquire", "enter", "lock"})
 LEAVE: Final = frozenset({"release", "leave", "unlock"})
-"""What clients of a lock ask for."""
+"""Request names that release a lock. ``ENTER`` holds those that acquire one."""
 
 
 def lets_in(event: Event) -> bool:
-    """Whether this is the answer with which a client gets a lock."""
+    """Return whether an event is a reply that grants a lock to a client."""
     data = event.data
     return event.kind == "reply" and data["name"] in ENTER and data["ok"] and data["value"] != "False"
 
 
 def words_of(event: Event, send: Event | None = None) -> str:
-    """What happened, in a few words, without the node. ``send``: of a message that arrives."""
+    """Describe an event in a few words, without its node. For a receive, ``send`` is the matching send."""
     data = event.data
     if event.kind == "send":
         return f"{label_of(event) or _frame(data)} → {data.get('to') or 'an address'}"
     if event.kind == "recv":
         return f"{label_of(send or event) or _frame(data)} ← {data.get('from')}"
-    if (words := _WORDS.get(event.kind)) is not None:
-        return words(data)
-    told = [f"{name} {_list(value) if isinstance(value, list | tuple) else value}" for name, value in data.items()]
-    return ", ".join([event.kind.replace("_", " "), *told])
+    if (describe := _WORDS.get(event.kind)) is not None:
+        return describe(data)
+    fields = [f"{name} {_list(value) if isinstance(value, list | tuple) else value}" for name, value in data.items()]
+    return ", ".join([event.kind.replace("_", " "), *fields])
 
 
 def label_of(event: Event) -> str:
-    """What stands on an arrow: what a protocol's message says; nothing on the frames of the full store."""
+    """Return the label for a message's arrow: a protocol message's content, or "" for the store's own messages."""
     if event.data.get("service") != PROTOCOL:
         return ""
     return text_of_content(event.data.get("content", b"")) or str(event.data["function"])
@@ -58,7 +58,7 @@ def _list(values: Sequence[Any]) -> str:
 
 
 def answer_words(data: Mapping[str, Any]) -> str:
-    """Of a ``reply`` event: "may enter"."""
+    """Describe a ``reply`` event, given its data. An example is "may enter"."""
     value = str(data["value"])
     if not data["ok"]:
         return f"refuses {data['name']}: {value}"
@@ -73,7 +73,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "view": lambda d: f"view of epoch {d['epoch']}: {_list(d['online'])}",
     "master": lambda d: f"master is {d['member']}, epoch {d['epoch']}",
     "suspect": lambda d: f"suspects {d['member']}",
-    "refute": lambda d: f"{d['member']} lives after all",
+    "refute": lambda d: f"{d['member']} is alive after all",
     "node_started": lambda d: f"starts, life {d['incarnation']}",
     "commit": lambda d: f"commit {d['container']} {_list(d['keys'])}, shard {d['shard']}, index {d['index']}",
     "conflict": lambda d: f"conflict {d['container']} {d['key']}, shard {d['shard']}",
@@ -81,7 +81,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "raft_leader": lambda d: f"leads {d['group']}, term {d['term']}",
     "raft_snapshot": lambda d: f"snapshot of {d['group']}, index {d['index']}, {size(d['bytes'])}",
     "raft_configuration": lambda d: f"members of {d['group']}, index {d['index']}: {_list(d['voters'])}",
-    "transaction_recovered": lambda d: f"{d['outcome']} of {d['transaction']}, which its coordinator left",
+    "transaction_recovered": lambda d: f"{d['outcome']} of {d['transaction']}, abandoned by its coordinator",
     "wal_sync": lambda d: f"sync of {plural(d['records'], 'record')}, {d['duration_s'] * 1000:.1f} ms",
     "fs_write": lambda d: f"wrote {d['path']}, {size(d['size'])}",
     "request": lambda d: f"is asked: {d['name']} {', '.join(d['args'])}".rstrip(),
@@ -95,5 +95,5 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
 
 
 def short(name: str, characters: int) -> str:
-    """A name that is too long by its end: that is where the names of nodes differ."""
+    """Shorten a name to ``characters`` by keeping its end, which is where node names differ."""
     return name if len(name) <= characters else f"…{name[-(characters - 1) :]}"

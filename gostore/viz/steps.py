@@ -1,7 +1,7 @@
-"""A recorded run of a user's protocol, message by message: each step with the attributes that it changed.
+"""A widget that steps through a run of a user's protocol, showing the attributes that each step changed.
 
-``journal.play()`` makes it. A step is what a node does in one callback: it gets a message or a request, or a timer
-expires, and then it sends, answers and changes its attributes. Attributes are known of simulated runs only
+``journal.play()`` creates it. A step is one callback of a node: a message or request arrives or a timer fires, and the
+node sends messages, replies and changes its attributes. Attributes are recorded only in simulated runs
 (:mod:`gostore.testbed.attributes`).
 """
 
@@ -29,16 +29,16 @@ if TYPE_CHECKING:
     from gostore.testbed.attributes import AttributeChange
 
 STEPS_MAX: Final = 3_000
-"""The latest are shown if there are more."""
+"""Maximum number of steps in the player. Of a longer run, the latest steps are shown."""
 STILL_ROWS: Final = 40
 ABOUT_ROWS: Final = 200
-"""Events that led to a failure, of which the steps are played."""
+"""Maximum number of events that are selected to explain a failure. The player shows the steps that contain them."""
 
 DOWN: Final = ("kill", "power_cut")
 
 
 class Steps(Placed):
-    """The view of such a run. Raises :class:`BadRequest` for a journal without steps."""
+    """A widget that plays a protocol run one callback at a time. Raises :class:`BadRequest` if there are no steps."""
 
     _esm = small(HOME / "cards.js", HOME / "steps.js")
     _css = (HOME / "cards.css").read_text(encoding="utf-8")
@@ -46,28 +46,28 @@ class Steps(Placed):
     names = traitlets.List(traitlets.Unicode()).tag(sync=True)
     frames: Any = traitlets.List().tag(sync=True)
     first = traitlets.Int(0).tag(sync=True)
-    """The step that is shown first."""
+    """The index of the step that is shown initially."""
 
     def __init__(self, journal: Journal, *, title: str = "", about: Sequence[Event] = ()) -> None:
-        """``about``: only the steps that led to these events."""
+        """Build the player for a journal. If ``about`` is given, show only the steps that led to those events."""
         causality = journal.causality()
         changes = journal.attributes
         if about and len(changes) >= CALLBACKS_MAX and max(event.time_s for event in about) > changes[-1].time_s:
-            changes = []  # what they held then is not known
+            changes = []  # attribute recording had stopped before these events
         frames = list(frames_of(causality, changes))
         if not frames:
             raise BadRequest("this journal has no events of nodes, so there is nothing to play")
         names = sorted({name for frame in frames for name in frame["nodes"]}, key=natural)
-        # A run begins when all nodes have started: nothing is to be seen of that.
-        begun = next((number for number, frame in enumerate(frames) if frame["kind"] != "node_started"), 0)
+        # Skip the start-up of the nodes, which shows nothing of interest.
+        first_active = next((number for number, frame in enumerate(frames) if frame["kind"] != "node_started"), 0)
         if about:
-            told = space_time(causality, list(about), events_max=ABOUT_ROWS)
-            frames = list(_kept(frames, {(row.event.node, row.event.time_s) for row in told.rows}))
-            begun = 0
+            explanation = space_time(causality, list(about), events_max=ABOUT_ROWS)
+            frames = list(_select_frames(frames, {(row.event.node, row.event.time_s) for row in explanation.rows}))
+            first_active = 0
         left_out = max(len(frames) - STEPS_MAX, 0)
         self._diagram = space_time(causality, list(about) or None, events_max=STILL_ROWS)
         super().__init__(
-            names=names, frames=frames[left_out:], first=max(begun - 1 - left_out, 0),
+            names=names, frames=frames[left_out:], first=max(first_active - 1 - left_out, 0),
             title=title or f"Recorded run · {plural(len(names), 'node')}, {plural(len(frames), 'step')}",
         )  # fmt: skip
 
@@ -79,35 +79,42 @@ class Steps(Placed):
 
 
 def frames_of(causality: Causality, changes: list[AttributeChange]) -> Iterator[dict[str, Any]]:
-    """``{"time_s", "node", "from", "text", "words", "kind", "nodes"}`` of each step, in order of time.
+    """Yield a frame ``{"time_s", "node", "from", "text", "words", "kind", "nodes"}`` per step, in order of time.
 
-    ``from`` and ``text``: the message that arrives. ``nodes``: name -> state and attributes, as far as they changed.
+    ``from`` and ``text`` describe the incoming message. ``nodes`` maps node names to their changed state and
+    attributes.
     """
     steps = _steps(causality)
-    told = {(step[-1].node, step[-1].seq, step[-1].time_s): step for step in steps}
-    own = {id(told[key]): change for change in changes if (key := (change.node, change.seq, change.time_s)) in told}
-    silent = [change for change in changes if (change.node, change.seq, change.time_s) not in told]
-    found = [(step[0].time_s, number, _frame(causality, step, own.get(id(step)))) for number, step in enumerate(steps)]
-    found += [(change.time_s, len(steps), _timer(change)) for change in silent if change.values]
-    for _, _, frame in sorted(found, key=lambda one: one[:2]):
+    by_last_event = {(step[-1].node, step[-1].seq, step[-1].time_s): step for step in steps}
+    change_of = {
+        id(by_last_event[key]): change
+        for change in changes
+        if (key := (change.node, change.seq, change.time_s)) in by_last_event
+    }
+    without_events = [change for change in changes if (change.node, change.seq, change.time_s) not in by_last_event]
+    frames = [
+        (step[0].time_s, number, _frame(causality, step, change_of.get(id(step)))) for number, step in enumerate(steps)
+    ]
+    frames += [(change.time_s, len(steps), _timer(change)) for change in without_events if change.values]
+    for _, _, frame in sorted(frames, key=lambda one: one[:2]):
         yield frame
 
 
-def _kept(frames: Iterable[dict[str, Any]], moments: set[tuple[str, float]]) -> Iterator[dict[str, Any]]:
-    """The frames of these moments. What a node held by then is in the next frame that is kept."""
-    held: dict[str, dict[str, Any]] = {}
+def _select_frames(frames: Iterable[dict[str, Any]], moments: set[tuple[str, float]]) -> Iterator[dict[str, Any]]:
+    """Yield only the frames at these (node, time) pairs, merging the changes of skipped frames into the next one."""
+    pending: dict[str, dict[str, Any]] = {}
     for frame in frames:
         for name, change in frame["nodes"].items():
-            known = held.setdefault(name, {})
+            known = pending.setdefault(name, {})
             attributes = dict(known.get("attributes", ())) | dict(change.get("attributes", ()))
             known |= change | {"attributes": [list(item) for item in attributes.items()]}
         if any((name, frame["time_s"]) in moments for name in (frame["node"], TESTBED)):
-            yield frame | {"nodes": held}
-            held = {}
+            yield frame | {"nodes": pending}
+            pending = {}
 
 
 def _steps(causality: Causality) -> list[list[Event]]:
-    """The events of each step; a fault of the testbed is a step of its own."""
+    """Group all events into steps, in order of time. Each injected fault is a separate step."""
     nodes: dict[str, list[Event]] = {}
     for event in sorted(causality.events, key=lambda event: event.time_s):
         nodes.setdefault(event.node, []).append(event)
@@ -130,7 +137,9 @@ def _frame(causality: Causality, step: list[Event], change: AttributeChange | No
             frame["nodes"] = {node: {"state": {"pause": "paused", "resume": ""}.get(first.data["fault"], "down")}}
         return {**frame, "node": node}
     state = state_after(step)
-    frame["nodes"] = {first.node: {"attributes": _held(change)} | ({} if state is None else {"state": state})}
+    frame["nodes"] = {
+        first.node: {"attributes": _changed_attributes(change)} | ({} if state is None else {"state": state})
+    }
     if first.kind == "recv":
         frame |= {"from": first.data["from"], "text": label_of(send or first)}
     elif first.kind == "request":
@@ -139,7 +148,7 @@ def _frame(causality: Causality, step: list[Event], change: AttributeChange | No
 
 
 def state_after(events: Sequence[Event]) -> str | None:
-    """What stands beside a node's name after these events of it; None if they do not change it."""
+    """Return a node's status label after these events ("inside", "down" or ""), or None if they do not change it."""
     for event in reversed(events):
         if lets_in(event):
             return "inside"
@@ -153,16 +162,16 @@ def state_after(events: Sequence[Event]) -> str | None:
 def _timer(change: AttributeChange) -> dict[str, Any]:
     return {
         "time_s": change.time_s, "kind": "timer", "node": change.node, "from": None, "text": "",
-        "words": f"{change.node}: a timer expires", "nodes": {change.node: {"attributes": _held(change)}},
+        "words": f"{change.node}: a timer expires", "nodes": {change.node: {"attributes": _changed_attributes(change)}},
     }  # fmt: skip
 
 
-def _held(change: AttributeChange | None) -> list[list[str]]:
+def _changed_attributes(change: AttributeChange | None) -> list[list[str]]:
     return [list(item) for item in change.values.items()] if change else []
 
 
 def _sentence(step: list[Event], send: Event | None) -> str:
-    """``n3 gets "may I? 1" from n2, sends "ok" to n2``."""
+    """Describe a step in one sentence, such as ``n3 gets "may I? 1" from n2, sends "ok" to n2``."""
     first = step[0]
     if first.node == TESTBED:
         return words_of(first)

@@ -1,8 +1,9 @@
-"""How a picture stands in a notebook: as an image that needs no kernel, no script and no trust.
+"""The static fallback of a widget: an image that a notebook shows without a kernel, JavaScript or trust.
 
-JupyterLab shows a widget only while its kernel lives, and an SVG only in a notebook that it trusts; an image in HTML it
-always shows, and so does whatever converts the notebook. In JupyterLab the live view takes the image's place
-(``static/view/places.js``); other front ends load a widget's model only for a widget, and get one.
+JupyterLab shows a widget only while its kernel is alive, and inline SVG only in a trusted notebook. It always shows an
+HTML image, and so do notebook converters. In JupyterLab, the live view replaces the image on screen
+(``static/view/places.js``). Other front ends load a widget's model only when the widget itself is displayed, so they
+get the widget directly.
 """
 
 from __future__ import annotations
@@ -13,36 +14,37 @@ from html import escape
 from typing import Any, Final
 
 WIDGETS_ONLY: Final = ("VSCODE_", "COLAB_RELEASE_TAG")
-"""How the environment variables begin of front ends that load a widget's model only when a widget is shown.
+"""Prefixes of the environment variables that identify front ends which load a widget's model only when the widget
+itself is displayed.
 
-VS Code sets another selection of its variables on the desktop, over SSH, in WSL and in containers. A JupyterLab that is
-started in its terminal has them, too, and gets the widget, which it shows as well.
+VS Code sets different variables on the desktop, over SSH, in WSL and in containers, hence the prefix. A JupyterLab that
+is started from its terminal inherits them and gets the widget directly, which also works.
 """
 
 
 def image(svg: str, about: str) -> str:
-    """An SVG document as an HTML image; ``about`` is read to those who cannot see it."""
+    """Embed an SVG document in an HTML ``img`` element, with ``about`` as its alternative text."""
     data = base64.b64encode(svg.encode()).decode()
     return f'<img alt="{escape(about)}" style="max-width:100%" src="data:image/svg+xml;base64,{data}">'
 
 
 def live(place: str, body: str) -> str:
-    """HTML that the widget called ``place`` may replace."""
+    """Wrap static HTML in a placeholder element, which the live widget with the id ``place`` may replace."""
     return f'<gostore-view data-view="{escape(place)}" style="display:block">{body}</gostore-view>'
 
 
 def live_image(place: str, svg: str, about: str) -> str:
-    """:func:`image`, in the same way."""
+    """Return an SVG image (:func:`image`) inside a placeholder that the live widget may replace (:func:`live`)."""
     return live(place, image(svg, about))
 
 
 def mounts() -> bool:
-    """Whether the front end of this kernel lets a model draw into an output."""
+    """Return whether this kernel's front end lets a widget render into the placeholder in a static output."""
     return not any(name.startswith(WIDGETS_ONLY) for name in os.environ)
 
 
 def show(data: dict[str, Any], place: str, *, update: bool = False) -> None:
-    """Write a bundle into the cell's output, or write it anew where it stands already."""
+    """Display a MIME bundle in the cell's output with the id ``place``, or update the output that has this id."""
     from IPython.core.interactiveshell import InteractiveShell
 
     if InteractiveShell.initialized():

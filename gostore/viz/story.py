@@ -1,6 +1,7 @@
-"""One sentence about what is happening, and one that adds what it means: what a lecture hall reads.
+"""The live view's headline: one sentence on what is happening in the cluster, and one on what it means.
 
-Pure: from the moment. The worst comes first, and every node that is not online is named.
+The text is meant to be read in a lecture hall, and is a pure function of a :class:`~gostore.viz.moment.Moment`. The
+most serious problem comes first, and every node that is not online is named.
 """
 
 from __future__ import annotations
@@ -18,13 +19,13 @@ SHARDS_NAMED_MAX: Final = 3
 
 
 def story_of(moment: Moment) -> dict[str, str]:
-    """``{"head", "more"}``: two sentences in plain words."""
+    """Return the headline as ``{"head", "more"}``: what is happening, and what it means."""
     head, more = _story(moment)
     return {"head": head, "more": more}
 
 
 def news_of(moment: Moment) -> str:
-    """What has happened, without what it means: the headline while a room is asked for that."""
+    """Return a headline that omits the consequences, for use while the audience is asked to predict them."""
     return f"The network is cut. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
 
 
@@ -55,13 +56,13 @@ def _story(moment: Moment) -> tuple[str, str]:
 
 
 def _returning(moment: Moment) -> bool:
-    """Whether the only troubles are those of nodes that were cut off, and can be reached again."""
+    """Return whether all nodes that are not online are merely recovering from a partition that has healed."""
     healed, names = moment.past.healed(), moment.named("joining", "suspected")
-    blows = [moment.past.blow(name) for name in names]
+    faults = [moment.past.blow(name) for name in names]
     return (
         healed is not None
         and len(names) == len(moment.named(*_TROUBLES))
-        and all(blow is not None and blow.data["fault"] in CUTS and blow.stamp < healed.stamp for blow in blows)
+        and all(fault is not None and fault.data["fault"] in CUTS and fault.stamp < healed.stamp for fault in faults)
     )
 
 
@@ -69,19 +70,19 @@ _TROUBLES: Final = ("down", "paused", "suspected", "starting", "joining", "leavi
 
 
 def _troubles(moment: Moment, words: Sequence[str] = _TROUBLES) -> str:
-    """Each node that is not online, by state: ``n2 is down, n4 and n5 are joining.``"""
-    found = [(word, moment.named(word)) for word in words]
-    phrases = [f"{names_of(names)} {_is(names)} {word}" for word, names in found if names]
+    """List the nodes that are not online, by state: ``n2 is down, n4 and n5 are joining.``"""
+    by_state = [(word, moment.named(word)) for word in words]
+    phrases = [f"{names_of(names)} {_is(names)} {word}" for word, names in by_state if names]
     return f"{', '.join(phrases)}." if phrases else ""
 
 
 def _what_next(moment: Moment) -> str:
-    """Of nodes that run, or will soon, and do not take part."""
+    """Explain what happens with the nodes that are paused, suspected, starting, joining or leaving."""
     if names := moment.named("paused"):
         return f"{_subject(names)} {_do(names, 'run')} no code; to the others {_it(names)} {_do(names, 'look')} dead."
     if names := moment.named("suspected"):
         has = "has" if len(names) == 1 else "have"
-        return f"{_subject(names)} {has} not answered, and {has} a few seconds to object."
+        return f"{_subject(names)} {has} not answered, and {has} a few seconds to refute the suspicion."
     if names := moment.named("starting"):
         return f"The others count {_them(names)} as a member again when {_it(names)} can answer."
     if names := moment.named("joining"):
@@ -91,7 +92,7 @@ def _what_next(moment: Moment) -> str:
 
 
 def _after_a_death(moment: Moment, down: Sequence[str]) -> list[str]:
-    """What it means that these nodes are down: one or two sentences."""
+    """Explain, in a few sentences, the consequences of these nodes being down."""
     lost = [group["name"] for group in moment.groups if group["state"] == "no quorum"]
     if lost:
         return [
@@ -115,15 +116,15 @@ def _after_a_death(moment: Moment, down: Sequence[str]) -> list[str]:
 
 
 def _election(moment: Moment) -> list[str]:
-    """Of the master, if the last one has fallen."""
+    """Describe the election of a new master, if one is running or followed a fault; otherwise return no sentence."""
     masters = next((group for group in moment.groups if group["name"] == "masters"), None)
     if masters is None:
         return []
     if moment.master is None:
         return ["A new master is being elected."]
     won = moment.past.last("raft_leader", group="masters", leader=moment.master)
-    blows = [moment.past.blow(name) for name in moment.named("down", "cut off", "paused")]
-    if won is None or not any(blow is not None and blow.stamp < won.stamp for blow in blows):
+    faults = [moment.past.blow(name) for name in moment.named("down", "cut off", "paused")]
+    if won is None or not any(fault is not None and fault.stamp < won.stamp for fault in faults):
         return []
     need, voters = len(masters["voters"]) // 2 + 1, len(masters["voters"])
     votes = sum(
@@ -169,7 +170,7 @@ def _protocol(moment: Moment) -> tuple[str, str]:
             f"The network is cut between {' and '.join(names_of(side.nodes) for side in moment.sides)}. {head}".strip()
         )
     head = head or f"{number_of(len(moment.states)).capitalize()} nodes run {protocol}."
-    if "messages" not in snapshot:  # a recorded run: events do not count them
+    if "messages" not in snapshot:  # a recorded run has no message counts
         return head, ""
     return head, f"{sum(int(row.get('sent', 0)) for row in snapshot['messages']):,} messages so far."
 
@@ -179,7 +180,7 @@ def _copies(count: int) -> str:
 
 
 def names_of(names: Sequence[str], most: int = NAMED_MAX) -> str:
-    """``n1, n2 and n3``."""
+    """Join names into a phrase such as ``n1, n2 and n3``. Names beyond ``most`` are only counted."""
     shown = list(names[:most])
     if len(names) > most:
         return f"{', '.join(shown)} and {len(names) - most} more"
@@ -187,7 +188,7 @@ def names_of(names: Sequence[str], most: int = NAMED_MAX) -> str:
 
 
 def number_of(count: int) -> str:
-    """A count in words, up to ten."""
+    """Spell out a count of up to ten as a word. Larger counts are returned as digits."""
     return NUMBERS[count] if count < len(NUMBERS) else str(count)
 
 

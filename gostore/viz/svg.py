@@ -1,7 +1,7 @@
-"""The picture as a still SVG, in plain Python: for files, for pages, and where no widget can run.
+"""Renders the view model of a cluster or graph as static SVG in pure Python, for files and pages without widgets.
 
-``stable=True`` leaves out every figure that another run of the same notebook would not show again (addresses, rates,
-times, the election's winner): this is what a saved notebook holds beside the widget, and nbval compares it.
+``stable=True`` omits everything that would differ in another run of the same notebook (addresses, rates, times, the
+winner of an election). A saved notebook stores this version next to the widget, and nbval compares it.
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ RING_PX: Final = 440
 SIDE_PX: Final = 300
 MARGIN_PX: Final = 24
 MIDDLE: Final = (MARGIN_PX + RING_PX / 2, 42 + MARGIN_PX / 2 + RING_PX / 2)
-"""Of the ring."""
+"""The centre of the token ring in the SVG document, as (x, y) in pixels."""
 BAND_PX: Final = 12
 FONT: Final = "font-family:system-ui,'DejaVu Sans',sans-serif"
 ON_RING_MIN: Final = 31
-"""From so many nodes on they sit on the ring itself."""
+"""With at least this many nodes, the nodes are drawn on the ring itself instead of inside it."""
 EVENTS_SHOWN: Final = 7
 
 TROUBLES: Final = ("suspect", "cut", "paused", "busy", "alone")
 TROUBLE: Final = "#b34e00"
-"""The colour of their words: a vermilion that is dark enough for these."""
+"""The text colour for unhealthy states: a vermilion that is dark enough to read."""
 
 
 TEXTURES: Final = (
     "M0 8L8 0M-2 2L2-2M6 10L10 6", "M0 0L8 8M-2 6L2 10M6-2L10 2", "M4 0V8", "M0 4H8", "M0 8L8 0M0 0L8 8",
     "M4 0V8M0 4H8", "M1 4H5M5 0H8M5 8H8",
 )  # fmt: skip
-"""The front end's (``stage.js``): they tell nodes of one colour apart."""
+"""SVG paths of the patterns that distinguish nodes of the same colour. They match those in ``stage.js``."""
 
 
 def svg_of(
@@ -48,9 +48,9 @@ def svg_of(
     before: Sequence[Moment] = (),
     paper: str = PAPER,
 ) -> str:
-    """The picture as an SVG document of about 490 x 520 pixels, with the figures beside it 790 wide.
+    """Render a picture as an SVG document of about 490 x 520 pixels, or 790 wide with the statistics panel.
 
-    ``before``: earlier moments, which are replayed (:mod:`gostore.viz.motion`). ``paper``: the colour behind it all.
+    ``before`` holds earlier frames, which are animated (:mod:`gostore.viz.motion`). ``paper`` is the background colour.
     """
     full = picture["mode"] == "cluster" and not stable
     width = RING_PX + 2 * MARGIN_PX + (SIDE_PX if full else 0)
@@ -60,26 +60,26 @@ def svg_of(
         f'role="img" aria-label={quoteattr(words_of(picture))} style="{FONT}">',
         _textures(picture),
         f'<rect width="{width}" height="{height}" fill="{paper}"/>',
-        in_turn([_moment(one, its_ring, stable=stable) for one, its_ring in [*before, (picture, ring or {})]]),
+        in_turn([_moment(frame, frame_ring, stable=stable) for frame, frame_ring in [*before, (picture, ring or {})]]),
     ]
     return printable("".join([*parts, "</svg>"]))
 
 
 def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
-    """The ring with its nodes, and above it what happens, or what it is."""
-    about = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
+    """Draw one frame: the ring with its nodes, and the headline or title above it."""
+    caption = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
     full = picture["mode"] == "cluster" and not stable
-    title = picture["story"]["head"] if full else about
-    # Names stand outside a large ring: it leaves them room.
+    title = picture["story"]["head"] if full else caption
+    # With many nodes the names are outside the ring, so shrink it to make space.
     radius = RING_PX / 2 - (18 if len(picture["nodes"]) >= ON_RING_MIN else 0)
-    places = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
+    positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
     parts = [text_at(MARGIN_PX, 30, title, size=15, weight=600)]
     parts += _ring(ring, picture, MIDDLE, radius)
-    parts += _links(picture, places)
-    parts += _walls(picture, MIDDLE, radius, places)
-    parts += _nodes(picture, places, stable=stable)
+    parts += _links(picture, positions)
+    parts += _walls(picture, MIDDLE, radius, positions)
+    parts += _nodes(picture, positions, stable=stable)
     if full:
-        parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, about, color=MUTED, size=11))
+        parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
         parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
     return "".join(parts)
 
@@ -87,7 +87,7 @@ def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
 def _walls(
     picture: Picture, middle: tuple[float, float], radius: float, places: Mapping[str, tuple[float, float, float]]
 ) -> list[str]:
-    """Round the sides of a partition that cannot decide; as the front end's ``drawWalls``."""
+    """Draw the boundaries around the sides of a partition that lack a quorum, like the front end's ``drawWalls``."""
     if not picture.get("walls"):
         return []
     x, y, disc = next(iter(places.values()))
@@ -107,7 +107,7 @@ def _walls(
 def node_places(
     picture: Picture, middle: tuple[float, float], radius: float, *, ringed: bool
 ) -> dict[str, tuple[float, float, float]]:
-    """Where each node is drawn and how large: (x, y, radius)."""
+    """Return the position and size of each node's disc, as (x, y, radius) in pixels."""
     nodes = picture["nodes"]
     ringed = ringed or picture["mode"] == "cluster"
     if ringed:
@@ -125,8 +125,8 @@ def node_places(
 
 
 def arc_path(middle: tuple[float, float], inner: float, outer: float, start: float, width: float) -> str:
-    """A piece of the ring band; ``start`` and ``width`` in turns, 0 at the top, clockwise."""
-    if width > 0.4:  # the rounded ends of half a circle or more do not say exactly where its centre is
+    """Return the SVG path of a segment of the ring. ``start`` and ``width`` are clockwise turns from the top."""
+    if width > 0.4:  # split it: near half a circle, the rounded end points do not determine the centre precisely
         half = width / 2
         return arc_path(middle, inner, outer, start, half) + arc_path(middle, inner, outer, start + half, half)
     (x1, y1), (x2, y2) = _at(middle, outer, start), _at(middle, outer, start + width)
@@ -138,7 +138,7 @@ def arc_path(middle: tuple[float, float], inner: float, outer: float, start: flo
 
 
 def merged(arcs: Sequence[Sequence[float]]) -> list[tuple[float, float, int]]:
-    """Arcs as (start, width, first owner), neighbours of one owner made one."""
+    """Merge adjacent ring arcs that have the same first owner, and return them as (start, width, first owner)."""
     out: list[tuple[float, float, int]] = []
     for start, width, owner, *_ in arcs:
         if out and out[-1][2] == owner and abs(out[-1][0] + out[-1][1] - start) < 1e-6:
@@ -166,7 +166,7 @@ def _ring(ring: Mapping[str, Any], picture: Picture, middle: tuple[float, float]
     inner = outer - BAND_PX
     paths: dict[int, list[str]] = {}
     for start, width, owner in merged(ring.get("arcs", ())):
-        # A gap of half a pixel between neighbours, unless the piece is hardly wider itself.
+        # Leave a gap of under a pixel between neighbours, or less if the segment itself is very narrow.
         gap = min(0.8 / (2 * math.pi * outer), width * 0.25)
         paths.setdefault(owner, []).append(arc_path(middle, inner, outer, start + gap / 2, width - gap))
     owners = ring.get("owners", ())
@@ -191,7 +191,7 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
             out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{LINE}"/>')
     for link in picture["links"]:
         if link["look"] == "blocked" and picture.get("walls"):
-            continue  # the wall shows it
+            continue  # the partition's boundary already shows this
         (x1, y1, _), (x2, y2, r2) = places[link["a"]], places[link["b"]]
         if link["look"] in ("blocked", "slow"):
             out.append(
@@ -207,7 +207,10 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
 
 
 def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, aside: float) -> list[float]:
-    """The three points of a quadratic curve from disc to disc; as the front end's. ``aside``: of a loop, its number."""
+    """Return the three control points of a quadratic curve between two discs, as the front end computes them.
+
+    ``aside`` is how far the curve bends or, for a self-loop, the index of the loop.
+    """
     (x1, y1), (x2, y2) = start, end
     if start == end:
         near, far = 0.6 * radius, radius * (4.5 + 2.5 * aside)
@@ -276,7 +279,7 @@ def _stroke_px(look: str, radius: float, *, woven: bool) -> float:
     if look == "gone":
         return 1.8
     if woven and radius > 12:
-        return 5  # a texture needs room
+        return 5  # a wider stroke makes the texture visible
     return 3.5 if radius > 12 else 2.5
 
 
@@ -287,7 +290,7 @@ def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_rin
         x, y = x + node["x"] * (radius + 5), y + node["y"] * (radius + 10) + 4
         return [text_at(x, y, node["label"], size=11, color=ink, anchor=side)]
     if len(node["label"]) * 7 > 2 * radius - 4:
-        # Too long for the disc: beside it, if it is a disc of its own size at all.
+        # The label is too long for the disc, so draw it above.
         return [text_at(x, y - radius - 4, node["label"], size=11, color=ink, anchor="middle", halo=True)]
     if radius < 24 or not node["state"] or len(node["state"]) * 6 > 2 * radius:
         return [text_at(x, y + 4, node["label"], size=12, weight=600, color=ink, anchor="middle")]
@@ -349,13 +352,15 @@ def text_at(
     anchor: str = "start",
     halo: bool = False,
 ) -> str:
-    place = f'x="{x:.1f}" y="{y:.1f}" font-size="{size}" font-weight="{weight}" text-anchor="{anchor}"'
-    # A text of its own below: not every program knows paint-order.
-    below = f'<text {place} fill="{PAPER}" stroke="{PAPER}" stroke-width="3" aria-hidden="true">{escape(text)}</text>'
-    return f'{below if halo else ""}<text {place} fill="{color}">{escape(text)}</text>'
+    attributes = f'x="{x:.1f}" y="{y:.1f}" font-size="{size}" font-weight="{weight}" text-anchor="{anchor}"'
+    # Draw the halo as a separate text element, because not every renderer supports paint-order.
+    below = (
+        f'<text {attributes} fill="{PAPER}" stroke="{PAPER}" stroke-width="3" aria-hidden="true">{escape(text)}</text>'
+    )
+    return f'{below if halo else ""}<text {attributes} fill="{color}">{escape(text)}</text>'
 
 
 def words_of(picture: Picture) -> str:
-    """The picture for those who do not see it."""
+    """Return the alternative text of a picture: its title, and the nodes with their states."""
     nodes = ", ".join(f"{n['label']} {n['state']}".strip() for n in picture["nodes"][:50])
     return f"{picture['title']}: {nodes}"

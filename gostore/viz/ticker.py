@@ -1,7 +1,7 @@
-"""The lines of the event ticker: one event in words, and many alike in one line.
+"""The live view's event ticker, which describes events in words and merges similar ones into one line.
 
-A change of membership reaches every node, and each publishes it: that is one line ("n4 is offline ... seen by n1 n2"),
-not five. Frequent kinds (files written, transactions aborted) share one line for a while and count.
+Every node publishes each membership change, but the ticker shows a single line ("n4 is offline ... seen by n1 n2").
+Frequent kinds of events (files written, transactions aborted) share one line with a count for a short time.
 """
 
 from __future__ import annotations
@@ -19,15 +19,18 @@ from gostore.viz.scene import plural, size
 from gostore.viz.spacetime_words import words_of
 
 LINES_MAX: Final = 60
-"""Lines kept; the oldest go."""
+"""Maximum number of lines that the ticker keeps. The oldest are dropped."""
 MERGE_S: Final = 2.0
-"""Events of a frequent kind within this time of the first share its line."""
+"""Events of a frequent kind share a ticker line if they occur within this many seconds of the first one."""
 MERGE_MEMBER_S: Final = 30.0
-"""News of one change of membership takes this long at most to reach all."""
+"""Reports of the same membership change share a ticker line if they occur within this many seconds, the longest that a
+change takes to reach all nodes.
+"""
 NODES_MAX: Final = 64
-"""Nodes named in one line."""
+"""Maximum number of node names that one ticker line records."""
 
-# Too frequent to read, or told better by a gauge, a pulse or another event.
+# Kinds that the ticker omits: they are too frequent to read, or a gauge, an animation or another event shows them
+# better.
 SILENT: Final = (
     "send",
     "recv",
@@ -44,21 +47,21 @@ SHOWN: Final = tuple(kind for kind in KINDS if kind not in SILENT)
 
 @dataclass
 class Line:
-    """One line. It may grow while it is shown: ``id`` stays."""
+    """One line of the event ticker. Later events may be merged into it while it is shown; its ``id`` stays the same."""
 
     id: int
     key: tuple[Any, ...]
     stamp_ms: int
     event: Event
     subjects: list[str] = field(default_factory=list)
-    """Whom it is about."""
+    """The nodes that the line's events are about."""
     nodes: list[str] = field(default_factory=list)
-    """Who published it."""
+    """The nodes that published the line's events."""
     count: int = 0
 
 
 class Ticker:
-    """The newest lines, at most ``lines_max`` of them."""
+    """Turns events into the lines of the event ticker, merging similar ones. It keeps the newest ``lines_max``."""
 
     def __init__(self, lines_max: int = LINES_MAX) -> None:
         self.started_ms: int | None = None
@@ -67,7 +70,8 @@ class Ticker:
         self._next = 1
 
     def add(self, event: Event) -> None:
-        # A partition is one fault and a link fault at every node: the first is a line, the others are drawn.
+        # A partition produces one fault event, plus a link fault at every node. Only the former gets a line; the link
+        # faults are drawn.
         if event.kind in SILENT or (event.kind == "fault" and event.data["fault"] == "link"):
             return
         at_ms = stamp_wall_ms(event.stamp)
@@ -84,7 +88,7 @@ class Ticker:
                 self._changed.pop(self._lines[0].id, None)
             self._lines.append(line)
         line.count += 1
-        # The newest of a frequent kind is the one to show; of a change of membership the first, who found it out.
+        # For a frequent kind, show the newest event. For a membership change, keep the first, whose node detected it.
         if merge_s == MERGE_S:
             line.event = event
         for names, name in ((line.nodes, event.node), (line.subjects, str(event.data.get("member", event.node)))):
@@ -94,17 +98,17 @@ class Ticker:
 
     @property
     def changed(self) -> bool:
-        """Whether :meth:`take` would return something."""
+        """Whether any line was added or changed since the last :meth:`take`."""
         return bool(self._changed)
 
     def take(self) -> list[dict[str, Any]]:
-        """What is new or has changed since the last call, oldest first."""
+        """Return the lines that were added or changed since the last call, oldest first."""
         changed = [self._shown(line) for line in self._changed.values()]
         self._changed.clear()
         return changed
 
     def lines(self) -> list[dict[str, Any]]:
-        """All lines, the oldest first: by the events' stamps, for they arrive from several nodes."""
+        """Return all lines, sorted by timestamp, because events from different nodes arrive out of order."""
         return [self._shown(line) for line in sorted(self._lines, key=lambda line: (line.stamp_ms, line.id))]
 
     def _shown(self, line: Line) -> dict[str, Any]:
@@ -122,7 +126,7 @@ class Ticker:
 
 
 def describe(line: Line) -> str:
-    """What the line says."""
+    """Return the text of a ticker line."""
     event, words = line.event, _WORDS.get(line.event.kind)
     if words is None:
         text = f"{event.node} {words_of(event)}"
@@ -132,7 +136,7 @@ def describe(line: Line) -> str:
 
 
 def mark_of(event: Event) -> str:
-    """Two words for the time bar, for what a rewind is about; empty for everything else."""
+    """Return a short label for the time bar if the event is worth rewinding to, otherwise an empty string."""
     data = event.data
     match event.kind:
         case "fault":
@@ -167,11 +171,11 @@ _NEWS: Final[dict[str, tuple[str, ...]]] = {
     "policy_installed": ("slot", "name"),
     "policy_failed": ("slot", "name", "error"),
 }
-"""What many nodes publish: the fields that tell one piece of news from another."""
+"""For each kind of event that many nodes publish, the fields that identify reports of the same change."""
 
 
 def _key(event: Event) -> tuple[tuple[Any, ...], float]:
-    """What makes two events one line, and for how long (seconds)."""
+    """Return the key under which an event is merged into a ticker line, and the merge window in seconds."""
     if event.kind in _NEWS:
         return (event.kind, *(event.data[name] for name in _NEWS[event.kind])), MERGE_MEMBER_S
     if event.kind in _FREQUENT:
@@ -180,7 +184,7 @@ def _key(event: Event) -> tuple[tuple[Any, ...], float]:
 
 
 def _are(names: list[str]) -> str:
-    """``n1 is``, ``n1, n2 are``."""
+    """Return the names as the subject of a sentence, with the verb: ``n1 is`` or ``n1, n2 are``."""
     return f"{_some(names)} {'is' if len(names) == 1 else 'are'}"
 
 
@@ -208,12 +212,13 @@ def _plain(value: Any) -> str:
 
 
 _MEMBER: Final = {"offline": "declared offline"}
-"""What the members say of each other is no state of a node: one that was cut off runs."""
+"""Ticker wording for membership states. "Offline" is only the members' verdict: a partitioned node still runs."""
 
 _Words = Callable[[Mapping[str, Any], str, str, list[str]], str]
-# kind -> (data, publisher, "whom it is about is/are", publishers) -> sentence; others as in a diagram
+# kind -> function of (data, publisher, subject with "is" or "are", publishers) that returns the line's text. Other
+# kinds use their label from the space-time diagram.
 _WORDS: Final[dict[str, _Words]] = {
-    "lost_majority": lambda d, n, *_: f"{n} goes on without {_plain(d['lost'])}: writes may be lost",
+    "lost_majority": lambda d, n, *_: f"{n} continues without {_plain(d['lost'])}: writes may be lost",
     "node_ready": lambda d, _, are, __: f"{are} ready, epoch {d['epoch']}",
     "node_stopping": lambda d, n, *_: f"{n} stops: {d['reason']}",
     "member": lambda d, _, are, nodes: (
@@ -229,7 +234,7 @@ _WORDS: Final[dict[str, _Words]] = {
     "raft_snapshot": lambda d, n, *_: f"{n} installed a snapshot of {d['group']}, {size(d['bytes'])}",
     "raft_configuration": lambda d, *_: f"{d['group']} is held by {_plain(d['voters'])}",
     "transaction_recovered": lambda d, n, *_: (
-        f"{n} ends a transaction that its coordinator left, shard {d['shard']}: {d['outcome']}"
+        f"{n} resolves a transaction that its coordinator abandoned, shard {d['shard']}: {d['outcome']}"
     ),
     "fs_write": lambda d, *_: f"write {d['path']} v{d['version']}, {size(d['size'])} in {_ms(d['duration_s'])} ms",
     "fs_delete": lambda d, *_: f"delete {d['path']}, {d['entries']} entries",

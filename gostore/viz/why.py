@@ -1,8 +1,8 @@
-"""Answers to "why?": from a moment and what led to it to a few plain sentences.
+"""Generates the live view's "why?" explanations from the cluster's current state and its recent events.
 
-Pure. What is asked for has a name: ``node:n3``, ``group:shard 4``, ``gauge:missing``, ``master``. A picture carries all
-its answers, so that they are true at the moment that it shows, also in a rewind and without a kernel. What a word means
-is explained in ``words.js``.
+The functions are pure. Each topic has a name, such as ``node:n3``, ``group:shard 4``, ``gauge:missing`` or ``master``.
+A picture includes all its explanations, so they match the instant that it shows, even during a rewind or without a
+kernel. Definitions of terms are in ``words.js``.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from gostore.viz.story import names_of
 GAUGES: Final = ("calls", "gossip", "commits", "missing")
 
 Words = tuple[str, str]
-"""Title and text."""
+"""An explanation, as (title, text)."""
 
 
 def answers_of(moment: Moment) -> dict[str, list[str]]:
-    """Name of a question -> ``[title, text]``, for everything in a picture that can be asked for."""
+    """Return all "why?" explanations for one picture, as a mapping from topic name to ``[title, text]``."""
     names = [f"node:{name}" for name in moment.states]
     names += [f"group:{group['name']}" for group in moment.groups[:GROUPS_MAX]]
     if moment.snapshot.get("kind") != "protocol":
@@ -33,17 +33,17 @@ def answers_of(moment: Moment) -> dict[str, list[str]]:
 
 
 def why(about: str, moment: Moment) -> Words:
-    """Title and text of one answer. An unknown ``about`` gets an answer that says so."""
+    """Return the title and text that explain the topic ``about``. For an unknown topic, the text says so."""
     kind, _, name = about.partition(":")
     if kind == "node" and name in moment.states:
         return _node(name, moment)
-    if kind == "group" and (one := next((g for g in moment.groups if g["name"] == name), None)):
-        return _group(one, moment)
+    if kind == "group" and (group := next((g for g in moment.groups if g["name"] == name), None)):
+        return _group(group, moment)
     if kind == "gauge":
         return _gauge(name, moment)
     if kind == "master":
         return _master(moment)
-    return f"Why {name or about}?", "Nothing is known of it (any more)."
+    return f"Why {name or about}?", "No information about it is available."
 
 
 def _node(name: str, moment: Moment) -> Words:
@@ -77,7 +77,7 @@ def _node(name: str, moment: Moment) -> Words:
             when = f" since {past.at(first)}" if first else ""
             return f"Why is {name} suspected?", (
                 f"{', '.join(moment.doubts[name])} got no answer from it{when}, neither directly nor through other "
-                f"nodes. Unless {name} objects in time, the members declare it offline."
+                f"nodes. Unless {name} refutes this in time, the members declare it offline."
             )
     if moment.sides:
         cut, votes = _cut(name, moment)
@@ -90,12 +90,12 @@ def _node(name: str, moment: Moment) -> Words:
 
 
 def _cut(name: str, moment: Moment) -> tuple[str, str]:
-    """How the network is cut, and the votes on the side of a node."""
+    """Return a sentence that describes the partition, and a phrase that counts the voters on this node's side."""
     side = next(side for side in moment.sides if name in side.nodes)
     fault = moment.past.cut(name)
     when = f" at {moment.past.at(fault)}" if fault else ""
     voters = voters_of(moment.snapshot)
-    others = [other for one in moment.sides if one is not side for other in one.nodes]
+    others = [other for other_side in moment.sides if other_side is not side for other in other_side.nodes]
     return (
         f"The network was cut{when}: no message passes between {names_of(side.nodes)} on one side, "
         f"and {names_of(others)}.",
@@ -106,8 +106,8 @@ def _cut(name: str, moment: Moment) -> tuple[str, str]:
 def _cut_off(name: str, moment: Moment) -> Words:
     cut, votes = _cut(name, moment)
     return f"Why is {name} cut off?", (
-        f"{cut} On its side: {votes}, which is no majority; {name} runs, but cannot decide. To the others, a node that "
-        "is out of reach looks like a dead one."
+        f"{cut} On its side: {votes}, which is not a majority; {name} runs, but cannot decide. To the others, a node "
+        "that is out of reach looks like a dead one."
     )
 
 
@@ -118,17 +118,19 @@ def _dead(name: str, moment: Moment) -> Words:
         return f"Why is {name} stopped?", "It was stopped with the whole cluster."
     events = past.life(name)
     words, end = _end(name, life, events, past)
-    told = [e for e in events if e.kind == "member" and e.data["member"] == name and (not end or e.stamp >= end.stamp)]
+    member_events = [
+        e for e in events if e.kind == "member" and e.data["member"] == name and (not end or e.stamp >= end.stamp)
+    ]
     if moment.states[name] == "stopped":
-        bye = next((e for e in told if e.data["state"].lower() == "disconnecting"), None)
+        bye = next((e for e in member_events if e.data["state"].lower() == "disconnecting"), None)
         when = f" at {past.at(bye)}" if bye else ""
-        return f"Why is {name} stopped?", f"It was stopped properly{when}: it said goodbye, and nobody had to miss it."
+        return f"Why is {name} stopped?", f"It was stopped properly{when}: it said goodbye, so no node suspected it."
     suspect = next((e for e in events if e.kind == "suspect" and e.data["member"] == name
                     and (end is None or e.stamp >= end.stamp)), None)  # fmt: skip
     if suspect is not None:
         after = f", {past.seconds(suspect) - past.seconds(end):.1f} s later" if end else ""
-        words += f" {suspect.node} was the first to miss its answers{after}."
-    gone = next((e for e in told if e.data["state"].lower() in GONE), None)
+        words += f" {suspect.node} was the first to suspect it{after}."
+    gone = next((e for e in member_events if e.data["state"].lower() in GONE), None)
     if gone is not None:
         words += f" At {past.at(gone)} the members declared it offline (epoch {gone.data['epoch']})."
     elif node["state"] not in GONE:
@@ -137,7 +139,7 @@ def _dead(name: str, moment: Moment) -> Words:
 
 
 def _end(name: str, life: str | None, events: Sequence[Event], past: Past) -> tuple[str, Event | None]:
-    """What ended a node, in words, and its event; ``life`` is empty where nobody knows the process."""
+    """Return a sentence on why a node stopped, and the responsible event. ``life`` is empty for an unknown process."""
     for event in reversed(events):
         if event.node == name and event.kind == "node_stopping":
             return f"It gave up at {past.at(event)}: {event.data['reason']}.", event
@@ -156,10 +158,10 @@ def _end(name: str, life: str | None, events: Sequence[Event], past: Past) -> tu
 
 def _master(moment: Moment) -> Words:
     if not moment.master:
-        return "Why is there no master?", "The nodes that may become master have no majority, or vote at this moment."
-    found = next((group for group in moment.groups if group["name"] == "masters"), None)
-    if found and found["leader"]:
-        return f"Why is {moment.master} the master?", _group(found, moment)[1]
+        return "Why is there no master?", "The nodes that may become master have no majority, or are still voting."
+    masters = next((group for group in moment.groups if group["name"] == "masters"), None)
+    if masters and masters["leader"]:
+        return f"Why is {moment.master} the master?", _group(masters, moment)[1]
     return f"Why is {moment.master} the master?", "It leads the group that keeps the list of members."
 
 
@@ -167,22 +169,22 @@ def _group(group: Mapping[str, Any], moment: Moment) -> Words:
     name, leader, voters, past = group["name"], group["leader"], group["voters"], moment.past
     alone = ""
     if group.get("decides_alone"):
-        alone = f" Only {group['decides_alone']} can vote: the group is lost with it."
+        alone = f" Only {group['decides_alone']} can vote: the group cannot survive its loss."
     if not leader:
         if group["state"] == "no quorum":
             away = [f"{voter} ({moment.states.get(voter, 'removed')})" for voter in voters
                     if moment.states.get(voter) not in ("online", "suspected")]  # fmt: skip
             return f"Why can {name} not decide?", (
                 f"Of its voters {', '.join(voters)} these are missing: {', '.join(away)}. "
-                f"The rest is no majority, and must wait.{alone}"
+                f"The others are not a majority, and must wait.{alone}"
             )
         if moment.sides and not any(majority(side.nodes, voters) for side in moment.sides):
-            return f"Why has {name} no leader?", (
+            return f"Why does {name} have no leader?", (
                 f"The network is cut, and no side has a majority of its voters, {', '.join(voters)}: "
                 "no candidate can win."
             )
         return (
-            f"Why has {name} no leader?",
+            f"Why does {name} have no leader?",
             f"Its last leader does not answer any more; the others vote for another.{alone}",
         )
     won = past.last("raft_leader", group=name, leader=leader)
@@ -209,7 +211,7 @@ def _group(group: Mapping[str, Any], moment: Moment) -> Words:
         )
     elif missed is not None and missed.stamp > before.stamp:
         reason = f"{old} led before. {leader} received no heartbeat from it for a while, and asked for votes."
-    else:  # the journal does not tell which
+    else:  # the journal does not show which of the two happened
         when = "before a node stops" if name == "masters" else "when the first of a shard's owners on the ring is back"
         reason = f"{old} led before. It handed over, as happens {when}, or {leader} missed its heartbeat for a moment."
     return f"Why does {leader} lead {name}?", f"{reason} {agreed}{alone}"

@@ -1,11 +1,11 @@
-"""The live view in a notebook: ``cluster.view()``, and the same picture for any networkx graph.
+"""The notebook widgets: the live view of a cluster (``cluster.view()``), and a view of any networkx graph.
 
-What keeps the picture up to date is in :mod:`.live`; here it gets into a notebook. ipykernel's iopub socket may be used
-from any thread, so the picture moves while a cell blocks the kernel's own thread. The traits carry the whole state: a
-page that is opened late, or reloaded, shows them and goes on from there.
+:mod:`gostore.viz.live` keeps the picture up to date; this module connects it to a notebook. ipykernel's iopub socket
+may be used from any thread, so the view keeps updating while a cell blocks the kernel's main thread. The traits hold
+the whole state, so a page that is opened late or reloaded can start from them.
 
-A cell's output holds a still picture, which the front end replaces with the live one (:mod:`.still`). It is written
-anew when a node's state changes and when the cluster stops: a saved notebook shows what was seen last.
+A cell's output holds a static image, which the front end replaces with the live view (:mod:`gostore.viz.still`). The
+image is rewritten when a node's state changes and when the cluster stops, so a saved notebook shows the last state.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ __all__ = ["ClusterView", "GraphView", "PictureView"]
 
 
 class PictureView(Placed):
-    """Base of both views: the front end, its data, and a still picture for places without widgets."""
+    """Base class of the cluster and graph widgets: the front end, its data, and a static fallback image."""
 
     _esm = script()
     _css = style()
@@ -44,7 +44,7 @@ class PictureView(Placed):
     ring = traitlets.Dict().tag(sync=True)
 
     def svg(self) -> str:
-        """The current picture as an SVG document."""
+        """Return the current picture as an SVG document."""
         return svg_of(self.picture, self.ring)
 
     def save(self, path: str | Path) -> Path:
@@ -58,22 +58,22 @@ class PictureView(Placed):
         return live_image(self.place, self._moving(), words_of(self.picture))
 
     def _moving(self) -> str:
-        """The picture for a notebook without a kernel."""
+        """Return the SVG that a notebook shows without a kernel. Subclasses may animate it."""
         return self.svg()
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
-        found = super()._repr_mimebundle_(**kwargs)
-        if found is None:
+        bundle = super()._repr_mimebundle_(**kwargs)
+        if bundle is None:
             return None
-        data, metadata = found
+        data, metadata = bundle
         return {**data, "image/svg+xml": svg_of(self.picture, self.ring, stable=True)}, metadata
 
 
 class ClusterView(PictureView, Live):
-    """The live view of a cluster: ``cluster.view()``.
+    """The notebook widget that shows a cluster live: ``cluster.view()``.
 
-    ``source``: a cluster, or any object with the same functions (:class:`gostore.viz.source.ViewSource`). The view ends
-    when the cluster stops, or with :meth:`close`. Raises the errors of ``source.snapshot()``.
+    ``source`` is a cluster, or any object that implements :class:`gostore.viz.source.ViewSource`. The view stops
+    updating when the cluster stops or :meth:`close` is called. Errors from ``source.snapshot()`` propagate.
     """
 
     def __init__(self, source: ViewSource, *, update_s: float = UPDATE_S) -> None:
@@ -89,7 +89,7 @@ class ClusterView(PictureView, Live):
         return f"<ClusterView of {plural(len(self._snapshot['nodes']), 'node')}>"
 
     def graph(self) -> nx.DiGraph:
-        """The networkx graph that the current picture shows."""
+        """Return the networkx graph that the current picture shows."""
         with self._drawing:
             return graph_of(copy.deepcopy(self._snapshot))
 
@@ -106,7 +106,7 @@ class ClusterView(PictureView, Live):
         return svg_of(self.picture, self.ring, before=self._moments.before())
 
     def close(self) -> None:
-        """End the live view. The last picture stays on the page."""
+        """Stop updating the live view. The last picture stays on the page."""
         Live.close(self)
         super().close()
 
@@ -132,7 +132,7 @@ class GraphView(PictureView):
 
     @graph.setter
     def graph(self, graph: nx.Graph) -> None:
-        """The graph that is drawn."""
+        """Replace the displayed graph and redraw the view."""
         picture = graph_picture(graph, layout=self._layout, title=self._title)
         self._graph = graph
         self.ring = _graph_ring(graph)

@@ -93,8 +93,8 @@ def test_many_groups_are_counted_and_the_first_are_shown(feed: ModuleType) -> No
     ("replication", "kind", "words"),
     [
         ("raft", "raft", ""),
-        ("primary_backup", "primary_backup", "shards: primary_backup, which asks no majority before a read"),
-        ("Own", "Own", "shards: Own, no consensus; its generations stand for terms"),
+        ("primary_backup", "primary_backup", "shards: primary_backup, which reads without checking a quorum"),
+        ("Own", "Own", "shards: Own, no consensus; its generations are shown as terms"),
         ("quorum", None, "shards: quorum, which has no leaders and no terms"),
     ],
 )
@@ -104,7 +104,7 @@ def test_a_policy_without_consensus_is_named(feed: ModuleType, replication: str,
 
 
 def test_nothing_known_is_said() -> None:
-    assert panel([]) == {"words": "", "trouble": "", "note": "nothing is known of consensus groups", "rows": []}
+    assert panel([]) == {"words": "", "trouble": "", "note": "no data on consensus groups", "rows": []}
 
 
 def test_a_node_tells_what_it_leads_in_which_terms(feed: ModuleType) -> None:
@@ -209,7 +209,7 @@ def test_primary_backup_gives_what_it_has(simulated: SimCluster) -> None:
     snapshot = simulated.snapshot_sync()
     found = consensus_panel(snapshot, list(simulated.nodes))
     assert snapshot["replication"] == "primary_backup"
-    assert "primary_backup, which asks no majority" in found["note"]
+    assert "primary_backup, which reads without checking a quorum" in found["note"]
     row = shard(simulated)
     assert row["leader"] in simulated.nodes
     assert row["term"] > 0

@@ -75,7 +75,7 @@ def test_no_picture_takes_the_place_of_a_question(shown: list[dict[str, str]], m
         (["a", "a"], None, None, "different"),
         ("nobody", None, None, "2 to 12"),
         (["a", "b"], 7, None, "expected a function"),
-        (["a", "b"], None, "c", "none of the choices a, b"),
+        (["a", "b"], None, "c", "not one of the choices a, b"),
     ],
 )
 def test_a_question_that_is_none_is_refused(choices: Any, run: Any, answer: Any, words: str) -> None:

@@ -27,7 +27,7 @@ def test_a_dead_node_was_killed_missed_and_given_up(feed: ModuleType) -> None:
     answer = why("node:n2", feed.snapshot(5, gone=("n2",)), events)
     assert answer["title"] == "Why is n2 down?"
     assert answer["text"] == (
-        "Its process was killed at 02:14.0, as by a crash. n4 was the first to miss its answers, 0.8 s later. "
+        "Its process was killed at 02:14.0, as by a crash. n4 was the first to suspect it, 0.8 s later. "
         "At 02:15.5 the members declared it offline (epoch 8)."
     )
 
@@ -69,7 +69,7 @@ def test_a_side_is_counted_in_voters_and_its_cut_is_the_one_that_lasts(feed: Mod
     snapshot = feed.snapshot(7, links=links, groups=feed.groups(7))
     text = why("node:n7", snapshot, events)["text"]
     assert "The network was cut at 02:34.0" in text
-    assert "On its side: 0 of the 5 nodes that vote, which is no majority" in text
+    assert "On its side: 0 of the 5 nodes that vote, which is not a majority" in text
     assert "On its side: 5 of the 5 nodes that vote, a majority" in why("node:n3", snapshot, events)["text"]
 
 

@@ -1,34 +1,35 @@
-// The live view's front end: plain DOM, SVG and one canvas; no library, no address, no build step.
+// The live view's front end: plain DOM, SVG and one canvas, with no libraries, external URLs or build step.
 //
-// Theory of operation. The model holds two traits, both made in Python (gostore/viz/scene.py) and ready to draw:
-//   picture  names, words, colours, places; the gauges' points and the ticker's lines; changes about once a second,
-//            and at once when a node's state changes
-//   ring     the token arcs; large, and changes with the epoch only
-// and a stream of custom messages {type: "tick", pulses: [[from, to, kind, count]...], lines: [...]}: ten times a second
-// while something happens, once a second while the nodes only ask each other whether they are alive.
-// Whoever opens the page late needs the traits alone; a lost tick costs a few pulses, never a state.
+// Theory of operation. The model holds two traits, which Python (gostore.viz.scene) sends ready to draw:
+//   picture  names, labels, colours, positions, the gauges' points and the ticker's lines; it changes about once per
+//            second, and immediately when a node's state changes
+//   ring     the token arcs; it is large, and changes only with the epoch
+// There is also a stream of custom messages {type: "tick", pulses: [[from, to, kind, count]...], lines: [...]}: ten per
+// second while the cluster is active, one per second while the only traffic is failure detection. A page that is opened
+// late needs only the traits. A lost tick costs a few pulses (animated messages), never state.
 //
-// What nobody sees costs nothing: out of sight, in a hidden tab or paused the view tells the kernel to send nothing.
+// An invisible view costs nothing: when it is off screen, in a hidden tab or paused, it tells the kernel to stop
+// sending.
 //
-// What is drawn where: the SVG holds what stands still (ring, links, nodes; all elements are kept and updated in place),
-// the canvas above it what moves (pulses), so that a pulse repaints no SVG. Every panel has its size before
-// data arrive: nothing jumps. The consensus groups stand below: a row each, in an order that never changes, and a cell per
-// replica that is its own bar; what is new (a term, a snapshot) is told from the picture before, and marked for a while.
-// All text is set with textContent.
+// The SVG holds the static parts (ring, links, nodes), whose elements are kept and updated in place. A canvas above it
+// holds the pulses, so that animation does not repaint the SVG. Every panel has its final size before data arrives, so
+// the layout does not shift. The consensus groups are shown below, one row each in a fixed order, with a bar for each
+// replica. Changes (a new term, an installed snapshot) are found by comparing with the previous picture, and are
+// highlighted for a while. All text is set with textContent.
 
 const SVG = "http://www.w3.org/2000/svg";
 const BAND = 13; // width of the ring, pixels
-const MESH_MAX = 8; // up to so many nodes, idle links are drawn too
-const PULSES_MAX = 160; // moving at a time
-const FRAME_MS = 40; // between two pictures of moving pulses: each is painted by the processor where there is no GPU
-const FRAME_QUIET_MS = 180; // the same while only gossip moves
-const SIGHT_BEATS = 10; // after so many the kernel is told again that somebody looks
-const BEAT_MS = 1000; // how often rates fade and the clock goes on
-const PULSE_EVERY_MS = 170; // per link, direction and kind: faster than the eye says nothing, the link's width tells
-const SENT_MAX = 4000; // links whose last pulse is remembered
-const MOVED_MS = 6000; // how long the ranges that changed hands stay marked
-const NEWS_MS = 5000; // silence that is worth saying
-const ASK_MS = 1500; // how long an answer may take before it is said why
+const MESH_MAX = 8; // up to this many nodes, idle links are drawn too
+const PULSES_MAX = 160; // maximum number of pulses in flight
+const FRAME_MS = 40; // interval between animation frames; without a GPU, each frame costs CPU time
+const FRAME_QUIET_MS = 180; // interval between animation frames while the only traffic is gossip
+const SIGHT_BEATS = 10; // the view's visibility is reported to the kernel again after this many beats
+const BEAT_MS = 1000; // interval at which link rates decay and the clock advances
+const PULSE_EVERY_MS = 170; // minimum interval per link, direction and kind; higher rates show as a wider link
+const SENT_MAX = 4000; // maximum number of links for which the time of the last pulse is remembered
+const MOVED_MS = 6000; // how long ring ranges stay highlighted after their owner changed
+const NEWS_MS = 5000; // the status warns after this long without a message from the kernel
+const ASK_MS = 1500; // how long a lookup may take before the view explains the delay
 const LINES_MAX = 60;
 const INSTALLED_MS = 4000; // how long a replica shows that it has installed a snapshot
 const KINDS = ["call", "copy", "gossip", "drop"];
@@ -63,7 +64,7 @@ const px = (number) => number.toFixed(1);
 
 function arcPath(x, y, inner, outer, start, width) {
   if (width > 0.4) {
-    // The rounded ends of half a circle or more do not say exactly where its centre is.
+    // Split the arc: near half a circle, the rounded end points do not determine the centre precisely.
     const half = width / 2;
     return arcPath(x, y, inner, outer, start, half) + arcPath(x, y, inner, outer, start + half, half);
   }
@@ -77,7 +78,7 @@ function arcPath(x, y, inner, outer, start, width) {
   );
 }
 
-// Arcs [start, width, owner...] whose neighbours agree on `value` made one: [start, width, value].
+// Merge adjacent arcs [start, width, owner...] that have the same `value` into [start, width, value].
 function merge(arcs, value) {
   const out = [];
   for (const arc of arcs) {
@@ -90,7 +91,7 @@ function merge(arcs, value) {
   return out;
 }
 
-// The arc that holds a turn (0..1); the last may wrap around.
+// Return the arc that contains a ring position (0..1). The last arc may wrap around.
 function arcAt(arcs, turn) {
   for (const arc of arcs) {
     const offset = (((turn - arc[0]) % 1) + 1) % 1;
@@ -99,7 +100,7 @@ function arcAt(arcs, turn) {
   return null;
 }
 
-// The pieces of the new ring whose first owner is not the old ring's: [start, width, new first owner's id].
+// Return the ring ranges whose first owner has changed, as [start, width, id of the new first owner].
 function movedRanges(old, now) {
   if (!old || !old.arcs.length || !now.arcs.length) return [];
   const cuts = [...old.arcs, ...now.arcs].map((arc) => arc[0]).sort((a, b) => a - b);
@@ -116,7 +117,7 @@ function movedRanges(old, now) {
   return merge(moved, (piece) => piece[2]);
 }
 
-// Adds the methods of another class: one stage is written down in several files.
+// Copy the methods of `part` into the class `whole`, so that Stage can be defined across several files.
 function extend(whole, part) {
   for (const name of Object.getOwnPropertyNames(part.prototype)) if (name !== "constructor") whole.prototype[name] = part.prototype[name];
 }

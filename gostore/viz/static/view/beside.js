@@ -1,10 +1,10 @@
-// -- beside the notebook: the page makes room for the view, as wide as somebody drags it
+// -- the docked layout: the view sits next to the notebook, in a panel whose width the user can drag
 
-const BESIDE = [320, 400]; // pixels: at least, and at first
+const BESIDE = [320, 400]; // minimum and initial width of the panel, in pixels
 const BESIDE_STEP = 40;
-const CODE = 600; // pixels for the notebook, of which its cells get some 450
+const CODE = 600; // minimum width of the notebook in pixels, of which its cells get about 450
 
-// JupyterLab's left sidebar, such as its file browser: a click on its tab folds it, and opens it again.
+// The tabs of JupyterLab's left sidebar (such as the file browser). A click on a tab collapses or expands it.
 const SIDEBAR = ".jp-SideBar.jp-mod-left .lm-TabBar-tab";
 
 function press(tab) {
@@ -33,7 +33,7 @@ class Edge {
     });
   }
 
-  // On a small screen, the file browser would leave hardly any room for code.
+  // Collapse the sidebar if it would leave too little space for code.
   fold() {
     const open = document.querySelector(`${SIDEBAR}.lm-mod-current`);
     const taken = document.getElementById("jp-left-stack")?.getBoundingClientRect().width ?? 0;
@@ -54,7 +54,7 @@ class Edge {
     put(this.element, { "aria-valuenow": this.width, "aria-valuemax": Math.round(0.7 * window.innerWidth) });
     document.documentElement.style.setProperty("--gs-beside", `${this.width}px`);
     document.documentElement.classList.add("gs-beside");
-    window.dispatchEvent(new Event("resize")); // JupyterLab measures its panels then
+    window.dispatchEvent(new Event("resize")); // makes JupyterLab lay out its panels again
   }
 
   hide() {

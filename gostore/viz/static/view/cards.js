@@ -1,4 +1,4 @@
-// A card for each node with its attributes, and messages that fly from card to card. Used by steps.js and play.js.
+// A card for each node with its attributes, and messages animated from card to card. Used by steps.js and play.js.
 
 const FLIGHT_MS = 500;
 const calm = () => matchMedia("(prefers-reduced-motion: reduce)").matches;
@@ -9,14 +9,15 @@ class Cards {
     this.element = make("div", { class: "gs-cards", "data-many": names.length > 4 });
     for (const name of names) {
       const state = make("span", { class: "gs-card-state" });
-      const list = make("div", { class: "gs-held" }); // JupyterLab has rules of its own for <dl>
+      const list = make("div", { class: "gs-held" }); // not a <dl>, which JupyterLab would restyle
       const card = make("section", { "aria-label": name }, make("h4", {}, name, state), list);
       this.cards.set(name, { card, state, list });
       this.element.append(card);
     }
   }
 
-  // `nodes`: name -> {state, attributes: [[name, text], ...]}; what differs from `before` is marked.
+  // Draw the cards. `nodes` maps name -> {state, attributes: [[name, text], ...]}. Changes since `before` are
+  // highlighted.
   draw(nodes, before = {}) {
     for (const [name, { card, state, list }] of this.cards) {
       const { state: word = "", attributes = [] } = nodes[name] ?? {};
@@ -33,7 +34,7 @@ class Cards {
     }
   }
 
-  // The message flies for half a second; the promise is kept when it has arrived, or another one begins.
+  // Animate a message for half a second. The promise resolves when it arrives or another animation starts.
   fly(from, to, text) {
     this.land?.();
     for (const [name, { card }] of this.cards) card.classList.toggle("gs-card-now", name === to);

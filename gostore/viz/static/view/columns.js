@@ -1,13 +1,13 @@
-// -- names in two columns beside the ring, for a class whose names are too long for the inside of the ring
+// -- node names in two columns next to the ring, for a classroom whose names are too long to fit inside the ring
 
-const COLUMN_MIN = 60; // width of a column, pixels; of a name that is wider than its column, the beginning is shown
-const LINE_MIN = 11.2; // height of a line, pixels
-const COLUMN_RING_MIN = 0.8; // the part of its size that the ring keeps
+const COLUMN_MIN = 60; // minimum width of a column in pixels; longer names are truncated
+const LINE_MIN = 11.2; // minimum line height in pixels
+const COLUMN_RING_MIN = 0.8; // the ring shrinks to no less than this fraction of its size
 
 extend(
   Stage,
   class {
-    // The ring's largest radius with columns beside it; 0 if there is no room for columns.
+    // Return the largest radius of the ring that leaves space for the columns, or 0 if they do not fit.
     besideColumns() {
       const k = this.zoom;
       this.line = Math.min(12 * k, this.height / Math.ceil(this.nodes.size / 2));
@@ -19,8 +19,8 @@ extend(
       return this.line >= LINE_MIN * k && this.column >= COLUMN_MIN * k ? outer : 0;
     }
 
-    // The names go down with their nodes, over the whole height, as near to each other as their letters let them. A line
-    // leads to each.
+    // Spread the names over the full height, in the order of their nodes and without overlap. Return the SVG path of
+    // the lines that connect each node to its name.
     placeColumns() {
       const k = this.zoom;
       const sides = [[], []];

@@ -1,5 +1,5 @@
-// The consensus groups: a row each, kept and updated in place, so that a leader changes and nothing moves.
-// What a click on a copy explains. The keyboard finds the same words in the panel's head.
+// The Raft panel: one row per group. Rows are updated in place, so the layout stays fixed when a leader changes.
+// The glossary term that a click on a replica explains. Keyboard users reach the same terms in the panel's header.
 const CELL_WORDS = { learner: "learner", leaving: "changes", leader: "leader", snapshot: "snapshot" };
 
 class Consensus {
@@ -55,7 +55,7 @@ class Consensus {
     put(row.lead, { "aria-label": data.title });
     row.lead.style.setProperty("--c", this.colorOf(data.leader));
     if (before?.term !== data.term) {
-      // Another element, so that its flash begins anew; not at the first sight of it.
+      // Replace the element to restart its highlight animation. The first term that is seen is not highlighted.
       const term = html("span", { class: before ? "gs-term gs-news" : "gs-term", "data-term": "term" }, `term ${data.term}`);
       row.term.replaceWith(term);
       row.term = term;
@@ -88,7 +88,7 @@ class Consensus {
     say(cell.name, data.member === "learner" ? `+${data.id}` : data.id);
     cell.fill.style.width = `${(100 * data.fill).toFixed(1)}%`;
     say(cell.text, data.text);
-    // A snapshot may come and be installed between two pictures.
+    // A snapshot may be transferred and installed between two updates, so compare the counters.
     const installed = cell.installed !== undefined && data.installed > 0 && data.installed !== cell.installed;
     if (installed) {
       const fill = html("i", { class: "gs-installed" });
@@ -100,7 +100,7 @@ class Consensus {
     cell.installed = data.installed;
   }
 
-  // What the selected node leads stands out.
+  // Highlight the groups that the selected node leads.
   mark(id) {
     this.selected = id;
     for (const row of this.rows.values()) row.item.classList.toggle("gs-mine", id != null && row.data.leader === id);

@@ -1,4 +1,4 @@
-// -- one consensus group in large letters: who leads, in which term, who voted, whose timer runs down, what is committed
+// -- a large view of one Raft group: its leader, term, votes, election timers and committed entries
 
 const ENTRIES_SHOWN = 6;
 const ROLES = { leader: "leads", follower: "follows", probe: "follows", stands: "asks for votes", deposed: "led before", gone: "does not answer", snapshot: "gets a snapshot" };
@@ -16,7 +16,7 @@ class Election {
     this.element = html("section", { class: "gs-election", "aria-label": "One consensus group" }, html("div", { class: "gs-election-head" }, this.choice, this.fact), this.list, this.note);
   }
 
-  // `states`: node -> the word for its state, as everywhere in the picture.
+  // Draw the selected group. `states` maps each node to its displayed state.
   apply(panel, states) {
     this.panel = panel;
     this.states = states;
@@ -43,7 +43,7 @@ class Election {
       if (this.list.children[place] !== one.element) this.list.insertBefore(one.element, this.list.children[place] ?? null);
       this.drawRow(one, cell, row, shown);
     });
-    say(this.note, row.cells.some((cell) => cell.timer) ? "A timer that runs down makes a follower ask for votes; each heartbeat starts it anew." : "No timer runs: nothing is written, and the leader is known to be alive.");
+    say(this.note, row.cells.some((cell) => cell.timer) ? "When its election timer expires, a follower asks for votes; each heartbeat resets it." : "No timer runs: nothing is written, and the leader is known to be alive.");
   }
 
   addRow(id) {

@@ -1,9 +1,9 @@
-// -- the stage's links: how much passes between two nodes, and what does not
+// -- the stage's links: the traffic between pairs of nodes, and link faults
 
 extend(
   Stage,
   class {
-    // Up to a few nodes every pair has its line, also when it is silent.
+    // In a small cluster, draw a line for every pair of nodes, even if it has no traffic.
     mesh() {
       if (this.mode !== "cluster" || this.nodes.size > MESH_MAX) return;
       const ids = [...this.nodes.keys()];
@@ -23,12 +23,13 @@ extend(
       return link;
     }
 
-    // A quadratic curve from disc to disc, bent towards the centre; on a large ring more, which bundles them.
+    // Return a quadratic curve between two discs, bent towards the centre. On a large ring it bends more, to bundle the
+    // links.
     curve(a, b, aside = 0) {
       const [from, to] = [this.place(a), this.place(b)];
       if (!from || !to) return null;
       if (a === b) {
-        // A loop above its node; `aside` is its number.
+        // A self-loop is drawn above its node, and `aside` is its index.
         const [near, top] = [0.6 * from.r, from.y - 0.8 * from.r];
         return [from.x - near, top, from.x, from.y - from.r * (4.5 + 2.5 * aside), from.x + near, top];
       }
@@ -64,7 +65,7 @@ extend(
       }
     }
 
-    // Rates fade with a half-life of a second; called once a second.
+    // Decay the link rates with a half-life of one second. Called once per second.
     fade() {
       for (const [key, link] of this.links) {
         let total = 0;
@@ -80,7 +81,7 @@ extend(
           continue;
         }
         const quiet = this.spokes ? 0.4 : this.nodes.size > MESH_MAX ? 0.6 : 1;
-        // In steps: a line that is as wide as before is not painted again.
+        // Quantize the width, so that the line is repainted only when its rate changes noticeably.
         const step = Math.min(Math.floor(Math.log2(1 + total) / 2), 5);
         put(link.line, { "data-kind": this.cut.has(key) ? "cut" : busiest || "idle", "stroke-width": busiest ? (quiet * (1 + 0.9 * step)).toFixed(1) : 1 });
       }
@@ -90,7 +91,7 @@ extend(
       const layer = this.layers.faults;
       layer.replaceChildren();
       for (const edge of this.fixed) {
-        if (edge.look === "blocked" && this.walls.length) continue; // the wall says it, once for all
+        if (edge.look === "blocked" && this.walls.length) continue; // the partition's boundary already shows this
         const curve = this.curve(edge.a, edge.b, edge.aside ?? 0);
         if (!curve) continue;
         const [x1, y1, kx, ky, x2, y2] = curve;
@@ -98,7 +99,8 @@ extend(
         line.append(svg("title", {}, `${edge.a} → ${edge.b}${edge.label ? `: ${edge.label}` : ""}`));
         layer.append(line);
         if (edge.look === "blocked") {
-          // Nearer to the receiver: a link cut both ways shows two crosses, one cut one way shows which.
+          // Draw the cross nearer to the receiver, so that a one-way block shows its direction and a two-way block
+          // shows two crosses.
           const [x, y] = point(curve, 0.66);
           layer.append(svg("path", { class: "gs-cross", d: `M${px(x - 5)} ${px(y - 5)}l10 10m-10 0l10 -10` }));
         }

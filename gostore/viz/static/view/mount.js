@@ -1,10 +1,10 @@
-// -- the live view in its places
+// -- entry points: mounting the live view in the page
 
 function initialize({ model }) {
-  const views = []; // one for each place where the output is shown
+  const views = []; // one for each copy of the cell's output on the page
   const mount = (element) => {
     if (views.some((one) => one.home === element)) return;
-    // An output that is written anew gets a new element: the view moves there, with all that it remembers.
+    // An updated output gets a new element. Move the existing view there, so that it keeps its state.
     let view = views.find((one) => !one.home.isConnected);
     if (view) {
       view.moveTo(element);
@@ -20,7 +20,7 @@ function initialize({ model }) {
   PLACES.set(place, mount);
   for (const element of document.querySelectorAll("gostore-view"))
     if (element.dataset.view === place) mount(element);
-  // The last picture stays when the kernel is gone; it says so itself.
+  // When the kernel is gone, the view keeps its last picture and reports the lost connection.
   return () => PLACES.delete(place);
 }
 

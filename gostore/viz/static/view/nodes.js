@@ -1,6 +1,6 @@
 // -- the stage's nodes: discs, names and states
 
-// Where a node stands on the circle: 0 on top, then clockwise.
+// Return a node's position on the circle, as a fraction of a clockwise turn from the top.
 const turnOf = ({ data }) => (Math.atan2(data.x, -data.y) / (2 * Math.PI) + 1) % 1;
 
 extend(
@@ -42,7 +42,7 @@ extend(
       event.preventDefault();
     }
 
-    // One node takes part in the page's tab order; the arrow keys go on from it.
+    // Roving tabindex: only one node is in the page's tab order, and the arrow keys move to the others.
     roving() {
       if (!this.nodes.has(this.focusId)) this.focusId = this.nodes.keys().next().value;
       for (const [id, node] of this.nodes) put(node.parts.group, { tabindex: id === this.focusId ? 0 : -1 });
@@ -80,20 +80,21 @@ extend(
       say(parts.rank.lastChild, String(rank + 1));
     }
 
-    // Whether a name of so many letters fits into a disc.
+    // Return whether a name of this many letters fits into a disc of radius r.
     fits(letters, r) {
       const [letter, rim] = this.tight ? [6.4, 1] : [7.2, 5];
       return letters * letter * this.zoom < 2 * r - rim * this.zoom;
     }
 
-    // So many letters have room along the radius, from a disc to where the names would meet.
+    // Return how many letters fit along the radius, from a disc inwards to where neighbouring names would overlap.
     lettersInside() {
       const k = this.zoom;
       const room = this.reach - this.disc - 5 * k - (11 * k * this.nodes.size) / (2 * Math.PI);
       return Math.max(3, Math.floor(room / (6.6 * k)));
     }
 
-    // The name with the node's state if both fit. A node that is cut off needs no word: a wall is drawn in front of it.
+    // Return the node's label, with its state if both fit. A partitioned node needs no state text, as a boundary marks
+    // it.
     named({ label, state, look }, fits) {
       const whole = `${label} ${state}`;
       if (!["ok", "cut"].includes(look) && fits(whole)) return whole;
@@ -103,7 +104,7 @@ extend(
       return `${label.slice(0, length)}…`;
     }
 
-    // Along the radius, from the disc to the middle.
+    // Place a name along the radius, from its disc towards the centre.
     placeSpoke({ data, parts, r }) {
       const k = this.zoom;
       const right = data.x >= 0;
@@ -116,7 +117,7 @@ extend(
       parts.name.classList.add("gs-outside");
     }
 
-    // Inside the disc where it fits, beside it otherwise.
+    // Place a name inside its disc if it fits, otherwise next to it.
     placeLabel(node) {
       if (this.columns) return this.placeInColumn(node);
       if (this.spokes) return this.placeSpoke(node);
@@ -126,7 +127,7 @@ extend(
       const two = inside && r >= 23 * k && data.state.length * 5.7 * k < 2 * r - k;
       const calm = data.look === "ok";
       let name = { x: 0, y: two ? 0 : 4 * k, "text-anchor": "middle" };
-      // Outwards from the middle there is room.
+      // There is free space on the side that faces away from the centre.
       const length = Math.hypot(data.x, data.y);
       const [ux, uy] = length > 0.1 ? [data.x / length, data.y / length] : [0, 1];
       const anchor = Math.abs(ux) < 0.3 ? "middle" : ux > 0 ? "start" : "end";
@@ -146,7 +147,8 @@ extend(
       parts.state.classList.toggle("gs-outside", !two);
     }
 
-    // States that do not fit into their discs: one word for neighbours in the same state, towards the middle.
+    // Draw the states that do not fit into their discs, towards the centre. Neighbours in the same state share one
+    // label.
     drawStates() {
       if (this.mode !== "cluster" || this.spokes || this.columns) return;
       const k = this.zoom;
@@ -160,7 +162,7 @@ extend(
         if (i && runs.length && same(nodes[i - 1], node)) runs[runs.length - 1].push(node);
         else runs.push([node]);
       });
-      // The circle has no end.
+      // The circle wraps around, so the first and last runs may be one.
       if (runs.length > 1 && runs[0][0] === nodes[0] && same(nodes[0], nodes[nodes.length - 1])) runs[0].unshift(...runs.pop());
       const taken = [];
       for (const run of runs.sort((a, b) => b.length - a.length)) {
@@ -169,7 +171,7 @@ extend(
         const between = run.length % 2 ? 0 : 0.5 / nodes.length;
         const [ux, uy] = at(0, 0, 1, turnOf(node) - between);
         let far = this.reach - node.r - 8 * k - (Math.abs(ux) * width + Math.abs(uy) * height) / 2;
-        if (node.data.look === "cut" && this.walls.length) far = this.behind; // on the wall itself
+        if (node.data.look === "cut" && this.walls.length) far = this.behind; // on the partition's boundary
         const box = () => [this.cx + ux * far, this.cy + uy * far];
         const meets = ([x, y]) => taken.some(([a, b, w]) => Math.abs(x - a) < (width + w) / 2 && Math.abs(y - b) < height);
         while (far > 0 && meets(box())) far -= height / 2;
@@ -187,7 +189,7 @@ extend(
   },
 );
 
-// Patterns in the colour of the paper, drawn over a colour: they tell nodes of one colour apart.
+// Return patterns in the background colour, which are drawn over a colour to distinguish nodes that share it.
 function textures(id) {
   const lines = ["M0 8L8 0M-2 2L2-2M6 10L10 6", "M0 0L8 8M-2 6L2 10M6-2L10 2", "M4 0V8", "M0 4H8", "M0 8L8 0M0 0L8 8", "M4 0V8M0 4H8", "M1 4H5M5 0H8M5 8H8"];
   return svg("defs", {}, ...lines.map((d, i) => svg("pattern", { id: `${id}-${i + 1}`, width: 8, height: 8, patternUnits: "userSpaceOnUse" }, svg("path", { d, class: "gs-thread-of-texture" }))));

@@ -20,7 +20,8 @@ class Gauges {
       }
       say(tile.value, gauge.text);
       const top = Math.max(...gauge.points, 1e-9);
-      // The newest at the right end; a young cluster's line starts further right, it does not stretch.
+      // The newest point is at the right. With less than a minute of data, the line starts further right instead of
+      // stretching.
       const spots = gauge.points.map((value, i) => [180 - (gauge.points.length - 1 - i) * (180 / 59), 34 - (30 * value) / top]);
       const line = spots.map(([x, y]) => `${px(x)} ${px(y)}`).join("L");
       put(tile.line, { d: line ? `M${line}` : "" });
@@ -38,14 +39,14 @@ class Ticker {
     this.element = this.list;
   }
 
-  // The lines of another moment, and no others.
+  // Replace all lines, for example to show another point in time.
   replace(lines) {
     this.rows.clear();
     this.list.replaceChildren();
     this.add(lines);
   }
 
-  // Lines oldest first; a line that is there already is rewritten in its place.
+  // Add lines, given oldest first. A line that is already shown is updated in place.
   add(lines) {
     for (const line of lines) {
       let row = this.rows.get(line.id);
@@ -54,7 +55,7 @@ class Ticker {
         row.item = html("li", {}, row.time, row.tag, row.text);
         row.item.addEventListener("click", (event) => event.target.dataset.term || this.onPick(row.line));
         this.rows.set(line.id, row);
-        // By time, newest on top; news of several nodes may arrive out of order.
+        // Sort by time, newest first, because events from different nodes may arrive out of order.
         const older = [...this.list.children].find((item) => Number(item.dataset.ms) <= line.ms);
         row.item.dataset.ms = line.ms;
         this.list.insertBefore(row.item, older ?? null);
@@ -82,7 +83,7 @@ function mentions(text, id) {
   return text.split(/[^A-Za-z0-9_.-]+/).includes(id);
 }
 
-// The facts whose names need an explanation, and the word that has it.
+// Maps the labels in the detail panel to the glossary terms that explain them.
 const FACT_WORDS = { master: "master", placement: "placement", balance: "balance", chunks: "chunks", repair: "repair", world: "world", epoch: "epoch", leads: "leader", owns: "ring", holds: "shards", "suspected by": "suspect", side: "majority", state: "online", incarnation: "incarnation", process: "process", address: "address", REST: "rest", calls: "calls", gossip: "gossip", commits: "commits", figures: "status", "leads shards": "leader" };
 
 class Detail {
@@ -102,7 +103,7 @@ class Detail {
     say(this.title, node ? node.label : picture.mode === "cluster" ? "Cluster" : "Nodes");
     this.element.style.setProperty("--c", node ? node.color : "transparent");
     let facts = node ? node.facts : picture.summary;
-    if (!node) facts = [...facts, ["nodes", picture.nodes.length ? "click one, or walk them with Tab and the arrows" : "none yet"]];
+    if (!node) facts = [...facts, ["nodes", picture.nodes.length ? "click one, or use Tab and the arrow keys" : "none yet"]];
     const text = JSON.stringify(facts);
     if (text !== this.text) {
       this.text = text;

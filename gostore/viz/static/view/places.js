@@ -1,10 +1,10 @@
-// -- where views appear
+// -- placeholders: how a live view replaces the static image in a cell's output
 //
-// A cell's output holds a still picture in a <gostore-view data-view=ID>. The widget's model, which the kernel opens,
-// finds that element and draws the live view in it. Without a kernel (a notebook that is opened again, handed out, or
-// converted) nobody does, and the picture stays.
+// A cell's output holds a static image in a <gostore-view data-view=ID>. The widget's model, which the kernel opens,
+// finds that element and draws the live view in it. Without a kernel (in a notebook that was reopened, shared or
+// converted), there is no model and the image stays.
 
-const PLACES = (globalThis.gostoreViews ??= new Map()); // id of a view -> what mounts it in an element
+const PLACES = (globalThis.gostoreViews ??= new Map()); // id of a view -> function that mounts it in an element
 
 if (!customElements.get("gostore-view"))
   customElements.define(
@@ -16,8 +16,8 @@ if (!customElements.get("gostore-view"))
     },
   );
 
-// In a row of widgets (HBox) an element without a width of its own would have none. The rule belongs to a class, as the
-// layout of ipywidgets removes what stands in the element's style.
+// In a row of widgets (HBox), an element without an explicit width would collapse. The rule is in a CSS class because
+// the layout of ipywidgets clears inline styles.
 const IN_A_ROW = "gostore-in-a-row";
 
 function besideOthers(element) {

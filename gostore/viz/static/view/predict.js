@@ -1,4 +1,4 @@
-// A question with buttons, and after the choice the result. Joined with places.js and small.js.
+// A multiple-choice question that shows the result once an answer is chosen. Concatenated with places.js and small.js.
 
 function draw(model, element) {
   const [question, choices, chosen, right] = ["question", "choices", "chosen", "right"].map((name) => model.get(name));
@@ -30,7 +30,7 @@ function draw(model, element) {
   });
   const outcome = document.createElement("div");
   outcome.setAttribute("aria-live", "polite");
-  outcome.innerHTML = model.get("outcome"); // the kernel's own output, like any cell's
+  outcome.innerHTML = model.get("outcome"); // trusted like any other cell output from the kernel
   root.append(title, list, outcome);
   element.replaceChildren(root);
 }

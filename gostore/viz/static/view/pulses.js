@@ -1,9 +1,9 @@
-// -- the stage's moving messages, on a canvas of their own
+// -- the stage's pulses: animated messages, drawn on a separate canvas
 
 extend(
   Stage,
   class {
-    // `slow`: how much longer a pulse takes when a film is played slowly.
+    // Start the animations for one update. `slow` multiplies their duration during slow playback.
     tick(pulses, slow = 1) {
       const now = performance.now();
       let sight = false;
@@ -11,7 +11,7 @@ extend(
         const [a, b] = [from, to].map((id) => (this.nodes.has(id) ? id : CLIENT));
         if (a === b) continue;
         sight ||= a === CLIENT || b === CLIENT;
-        // A drop belongs to the link, but does not widen it.
+        // A dropped message is animated on the link, but does not count towards its width.
         if (kind !== "drop") this.link(a, b).rates[kind] += count;
         if (this.still.matches || document.hidden || !this.width) continue;
         const key = `${a}\n${b}\n${kind}`;
@@ -20,7 +20,7 @@ extend(
         if (!curve) continue;
         this.sent.set(key, now);
         const length = Math.hypot(curve[4] - curve[0], curve[5] - curve[1]);
-        // Spread over the tick: what happened within it did not happen at once.
+        // Stagger the start times over the tick, because its messages were not simultaneous.
         this.spread = (this.spread + 0.618) % 1;
         this.pulses.push({ curve, kind, start: now + 100 * this.spread, lasts: slow * Math.max(300, Math.min(600, 260 + length)) });
       }
@@ -42,7 +42,7 @@ extend(
         if (now < pulse.start) continue;
         let along = (now - pulse.start) / pulse.lasts;
         pen.globalAlpha = Math.min(1, 8 * along, 6 * (1 - along));
-        if (pulse.kind === "drop") along = Math.min(along * 1.6, 0.6); // it stops on the way
+        if (pulse.kind === "drop") along = Math.min(along * 1.6, 0.6); // a dropped message stops partway
         const [x, y] = point(pulse.curve, along, 3);
         this.shape(pulse.kind, x, y);
       }
@@ -91,7 +91,7 @@ extend(
   },
 );
 
-// A point of a quadratic curve; `aside` pixels to its left, so that the two directions of a link pass each other.
+// Return a point on a quadratic curve, offset `aside` pixels to its left so that opposite directions do not overlap.
 function point([x1, y1, kx, ky, x2, y2], t, aside = 0) {
   const u = 1 - t;
   const x = u * u * x1 + 2 * u * t * kx + t * t * x2;

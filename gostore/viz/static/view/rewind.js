@@ -1,16 +1,16 @@
-// -- the time bar: what has happened since the page was opened can be dragged back and played slowly
+// -- the time bar: rewinds to any time since the page was opened, and replays from there in slow motion
 //
-// A film is a list of frames in the order of their time: {t, picture?, ring?, pulses?, lines?}, times in seconds since the
-// cluster's start. Live frames are added as they come, whether or not somebody rewinds; a recorded run brings all of its
-// frames at once. A picture is kept as it came, so that going back is choosing one.
+// A film is a list of frames in order of time: {t, picture?, ring?, pulses?, lines?}, with times in seconds since the
+// cluster's start. Live frames are added as they arrive, even during a rewind. A recorded run supplies all its frames
+// at once. Each picture is stored whole, so rewinding only has to select one.
 
-const FILM_S = 300; // of live frames that are kept
+const FILM_S = 300; // seconds of live frames that are kept
 const FILM_MAX = 6000;
-const STEP_MS = 60; // between two steps while it plays
+const STEP_MS = 60; // interval between two playback steps
 const SPEEDS = [1, 0.1];
 const PACES = [0.1, 0.2, 0.5, 1];
-const MARKS_MAX = 40; // dots on the bar
-const AFTER_MS = 2000; // a film ends so long after the last thing that happened in it
+const MARKS_MAX = 40; // maximum number of event markers on the bar
+const AFTER_MS = 2000; // playback ends this long after the last marked event
 
 class Film {
   constructor() {
@@ -27,7 +27,7 @@ class Film {
   }
 
   add(frame) {
-    // Clocks of several nodes: a frame that is late stands with the latest.
+    // Nodes have different clocks, so clamp a late frame to the time of the latest one.
     if (!(frame.t >= this.end)) frame.t = this.end;
     this.frames.push(frame);
     for (const line of frame.lines ?? []) this.note(line);
@@ -41,7 +41,7 @@ class Film {
     const first = this.frames.findIndex((frame) => frame.t > this.end - FILM_S);
     const cut = Math.max(first, this.frames.length - FILM_MAX);
     if (cut < 50) return;
-    // What was true at the cut is the first frame's.
+    // Carry the state at the trim point over into the new first frame.
     const picture = this.last(cut, "picture");
     const ring = this.last(cut, "ring");
     this.frames.splice(0, cut);
@@ -49,7 +49,7 @@ class Film {
     for (const [id, mark] of this.marks) if (mark.t < this.start) this.marks.delete(id);
   }
 
-  // The index of the last frame that is not later than t.
+  // Return the index of the last frame whose time is not after t.
   at(t) {
     let [low, high] = [0, this.frames.length - 1];
     while (low < high) {
@@ -68,12 +68,12 @@ class Film {
 
 const clockOf = (t) => `${String(Math.floor(t / 60)).padStart(2, "0")}:${(Math.floor((t % 60) * 10) / 10).toFixed(1).padStart(4, "0")}`;
 
-// `show(frame state, pulses, slow)` draws; `onLive()` goes back to what is now.
+// The playback controls. `show(picture, ring, pulses, slow)` draws a frame, and `onLive()` returns to the live state.
 class TimeBar {
   constructor(film, { show, onLive, recorded }) {
     Object.assign(this, { film, show, onLive, recorded });
     this.t = null; // null: live
-    this.speed = this.pace = recorded ? 1 : 0.1; // the pace of a film that must end in time is higher
+    this.speed = this.pace = recorded ? 1 : 0.1; // pace exceeds speed if playback must finish within a time limit
     this.playButton = html("button", { class: "gs-button gs-play", "aria-label": "Play" }, "▶");
     this.speedButton = html("button", { class: "gs-button gs-speed", title: "Speed of the film" });
     this.liveButton = html("button", { class: "gs-button gs-now" }, recorded ? "Start" : "Live");
@@ -118,7 +118,7 @@ class TimeBar {
     this.onLive();
   }
 
-  // What happens now, while the past is on the screen; `head` is the latest story's.
+  // Report a change of the live state while the past is displayed. `head` is the latest headline.
   meanwhile(head) {
     this.latest = head || this.latest;
     const news = this.t !== null && !this.recorded && this.before !== undefined && head !== this.before ? head : "";
@@ -134,7 +134,7 @@ class TimeBar {
     this.draw();
   }
 
-  // `within_s`: how long the film should take at most; it never runs faster than the cluster did.
+  // Start playback. `within_s` limits its duration, but it never runs faster than real time.
   play(within_s = 0) {
     if (this.t === null || this.t >= this.film.end) this.seek(this.recorded ? this.film.start : this.lastFault() - 0.5);
     const last = Math.max(this.t, ...[...this.film.marks.values()].map((mark) => mark.t));
@@ -145,7 +145,7 @@ class TimeBar {
     this.draw();
   }
 
-  // Where playing begins: just before the last thing that somebody did to the cluster.
+  // Return the time of the latest injected fault. Playback starts just before it.
   lastFault() {
     const faults = [...this.film.marks.values()].filter((mark) => mark.tag === "fault" && mark.t >= this.film.start).map((mark) => mark.t);
     return faults.length ? Math.max(...faults) : this.film.end - 10;
@@ -160,11 +160,11 @@ class TimeBar {
 
   step() {
     const from = this.t;
-    const before = this.film.at(from); // the film may have lost its beginning since
+    const before = this.film.at(from); // look it up again: old frames may have been trimmed since the last step
     this.t += (STEP_MS / 1000) * this.pace;
     this.index = this.film.at(this.t);
     const frames = this.film.frames.slice(before + 1, this.index + 1);
-    // A message counts with its own time, which is a little before that of the frame that tells of it.
+    // Each message plays at its own time, which is slightly earlier than that of the frame that reports it.
     const near = this.film.frames.slice(before, this.film.at(this.t + 1.2) + 1);
     const pulses = near.flatMap((frame) => frame.pulses ?? []).filter((pulse) => pulse[4] > from && pulse[4] <= this.t);
     const changed = frames.some((frame) => frame.picture || frame.ring);
@@ -175,7 +175,7 @@ class TimeBar {
     else this.live();
   }
 
-  // The words of what happened last before the time that is shown, counted from the last fault.
+  // Describe the last marked event before the displayed time, with its delay since the latest fault.
   told() {
     const marks = [...this.film.marks.values()].filter((mark) => mark.t <= this.t + 0.05).sort((a, b) => a.t - b.t);
     const last = marks[marks.length - 1];
@@ -184,7 +184,7 @@ class TimeBar {
     return fault && fault !== last ? `${(last.t - fault.t).toFixed(1)} s after "${fault.mark}": ${last.text}` : last.text;
   }
 
-  // Of the thumb on the bar, 0 to 1000.
+  // Return the position of the slider's thumb, from 0 to 1000.
   place() {
     const { start, end } = this.film;
     return this.t === null ? 1000 : ((this.t - start) / Math.max(end - start, 0.1)) * 1000;
@@ -221,7 +221,7 @@ class TimeBar {
     this.drawLabels(spots);
   }
 
-  // Above the dots, as many as have room: what somebody did comes before what came of it.
+  // Draw as many labels above the markers as fit. Injected faults take priority over their effects.
   drawLabels(spots) {
     const wide = this.labels.clientWidth || 1;
     const letter = 0.6 * parseFloat(getComputedStyle(this.labels).fontSize);
@@ -237,7 +237,7 @@ class TimeBar {
     this.labels.replaceChildren(...labels);
   }
 
-  // The dots on the bar; what happened at about one time is one dot, named after what somebody did.
+  // Return the markers on the bar. Events at nearly the same time share one marker, named after the fault among them.
   spots(start, length) {
     const spots = [];
     const marks = [...this.film.marks].filter(([, mark]) => mark.t >= start).sort(([, a], [, b]) => a.t - b.t);

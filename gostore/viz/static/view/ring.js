@@ -1,4 +1,4 @@
-// -- the stage's ring of tokens: whose keys are where, what moved, the walls of a partition
+// -- the stage's token ring: key ownership, ranges that moved, and the boundaries of a partition
 
 extend(
   Stage,
@@ -37,7 +37,8 @@ extend(
       layer.append(...woven);
     }
 
-    // A wall round each side of a partition but the one that decides: in from the ring, along behind its nodes, and out again.
+    // Draw a boundary around each side of a partition that lacks the quorum: in from the ring, behind its nodes, and
+    // out again.
     drawWalls() {
       const layer = this.layers.walls;
       const inner = this.behind;
@@ -62,7 +63,7 @@ extend(
       return this.hovered ?? this.selected;
     }
 
-    // Inside the ring, what the hovered or selected node holds as a replica: the fainter, the later in the list.
+    // Draw, inside the ring, the ranges that the hovered or selected node holds as a replica.
     drawHeld() {
       const id = this.focused();
       const index = this.ring.owners.indexOf(id);
@@ -116,7 +117,7 @@ extend(
       this.tip.style.top = `${Math.max(y, this.tip.offsetHeight + 4)}px`;
     }
 
-    // The key that was asked for: ticks on the ring, a dotted line to each replica.
+    // Draw the key that was looked up: ticks on the ring, and a dotted line to each replica.
     drawMark() {
       const layer = this.layers.mark;
       layer.replaceChildren();

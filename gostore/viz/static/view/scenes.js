@@ -1,10 +1,10 @@
-// -- scenes: the kernel plays them, the room predicts, and a key goes on
+// -- lecture demos ("scenes"): the kernel runs them, the audience predicts the outcome, and a key press continues
 //
-// What a scene shows comes with every live picture as `scene`; the scenes that can be played, as `scenes`. A presenter's
-// remote control sends Page Down.
+// Every live picture carries the running demo's state as `scene` and the available demos as `scenes`. Page Down
+// continues a demo, because a presenter's remote control sends that key.
 
 const GO_ON = ["ArrowRight", "PageDown", " ", "Enter"];
-const FILM_MAX_S = 15; // from "go on" to the answer: a room waits no longer
+const FILM_MAX_S = 15; // maximum duration, in seconds, of the playback that precedes the answer
 const WAITING = ["pause", "end", "failed"];
 
 class Scenes {
@@ -24,7 +24,7 @@ class Scenes {
     this.element = html("section", { class: "gs-scene", hidden: "", tabindex: -1, "aria-label": "Scene" }, head, this.question, this.choices, this.text, this.next);
   }
 
-  // The list of scenes, until one is chosen.
+  // Show or hide the menu of demos.
   toggle() {
     this.menu.hidden = !this.menu.hidden;
     if (!this.menu.hidden) this.menu.querySelector("button")?.focus({ preventScroll: true });
@@ -50,10 +50,10 @@ class Scenes {
     const before = this.scene;
     this.scene = scene;
     this.element.hidden = !scene;
-    // The end is told when the film has come to it.
+    // Reveal the outcome only when playback has caught up with it.
     const early = scene?.step === "end" && this.bar.t !== null;
     const step = early ? "act" : scene?.step;
-    this.open = ["act", "pause"].includes(step); // the room has chosen, and does not know the answer yet
+    this.open = ["act", "pause"].includes(step); // the audience has chosen, and the answer is not revealed yet
     if (!scene) return;
     put(this.element, { "data-step": step });
     say(this.title, scene.title);
@@ -85,7 +85,7 @@ class Scenes {
     this.send(this.scene?.step === "pause" ? "next" : "close");
   }
 
-  // Whether the key was meant for the scene.
+  // Handle a key press, and return whether it was meant for the demo.
   key(event) {
     if (!this.menu.hidden && /^[1-9]$/.test(event.key)) this.menu.children[event.key - 1]?.click();
     else if (!this.scene) return false;

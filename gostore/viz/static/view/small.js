@@ -1,4 +1,4 @@
-// A widget that draws itself with `show(model, element)`, wherever its cell is shown.
+// The entry points of a small widget, which `show(model, element)` draws wherever its cell's output appears.
 
 function make(tag, attributes = {}, ...children) {
   const node = document.createElement(tag);

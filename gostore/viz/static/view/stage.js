@@ -1,4 +1,4 @@
-// -- the stage: ring, links, nodes, pulses
+// -- the stage: the main drawing area, with the ring, links, nodes and pulses
 
 class Stage {
   constructor(root, onSelect) {
@@ -8,7 +8,7 @@ class Stage {
     this.links = new Map(); // pair -> {a, b, line, rates, seen}
     this.fixed = []; // edges of a graph, faults of a cluster
     this.pulses = [];
-    this.sent = new Map(); // link, direction and kind -> when its last pulse left
+    this.sent = new Map(); // link, direction and kind -> start time of its last pulse
     this.spread = 0;
     this.ring = { owners: [], arcs: [] };
     this.moved = [];
@@ -18,16 +18,16 @@ class Stage {
     this.width = 0;
     this.height = 0;
     this.frame = 0;
-    this.zoom = 1; // of everything that has a size: a lecture hall reads from far away
+    this.zoom = 1; // scale of all sizes; larger in the lecture layout
     this.walls = [];
-    this.cut = new Set(); // pairs between which nothing passes
+    this.cut = new Set(); // pairs of nodes whose link is blocked
     this.still = matchMedia("(prefers-reduced-motion: reduce)");
 
     this.layers = {};
     this.svg = svg("svg", { class: "gs-svg", role: "group" });
     this.id = `gs${Math.random().toString(36).slice(2)}`;
     this.svg.append(textures(this.id));
-    // Messages move between the two: no word is ever covered by one.
+    // The canvas lies between two SVG layers, so that pulses never cover text.
     this.front = svg("svg", { class: "gs-svg gs-front", role: "presentation" });
     for (const name of ["ring", "moved", "held", "links", "faults", "walls", "mark", "client", "nodes"]) {
       this.layers[name] = svg("g", { class: `gs-${name}` });
@@ -36,7 +36,7 @@ class Stage {
     this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": "true" });
     this.tip = html("div", { class: "gs-tip", role: "tooltip", hidden: "" });
     this.element = html("div", { class: "gs-stage" }, this.svg, this.canvas, this.front, this.tip);
-    this.leaders = svg("path", { class: "gs-leaders" }); // from nodes to names that stand outside the ring
+    this.leaders = svg("path", { class: "gs-leaders" }); // leader lines from nodes to their names outside the ring
     this.layers.walls.before(this.leaders);
     this.layers.client.append(
       svg("rect", { x: 12, y: 14, width: 74, height: 24, rx: 6 }),
@@ -50,10 +50,10 @@ class Stage {
     });
   }
 
-  // Everything that depends on the size; called when the stage is resized and when nodes come or go.
+  // Recompute everything that depends on the size. Called when the stage is resized and when nodes join or leave.
   layout() {
     const box = this.element.getBoundingClientRect();
-    if (!box.width) return; // it is hidden
+    if (!box.width) return; // the stage is hidden
     this.width = Math.max(box.width, 240);
     this.height = Math.max(box.height, 240);
     for (const layer of [this.svg, this.front]) put(layer, { width: this.width, height: this.height, viewBox: `0 0 ${this.width} ${this.height}` });
@@ -75,7 +75,7 @@ class Stage {
     this.cy = this.height / 2;
     this.svg.classList.toggle("gs-many", cluster && count > MESH_MAX);
     this.tight = this.spokes = this.bare = false;
-    this.outer = Math.min(this.width, this.height) / 2 - 18 * k; // outside is the mark of what moved
+    this.outer = Math.min(this.width, this.height) / 2 - 18 * k; // leave space outside for the highlight of moved ranges
     let reach = ringed ? this.outer * (k > 1.5 ? 0.6 : 0.68) : this.outer - 24 * k;
     const discs = () => {
       this.gap = (2 * Math.PI * reach) / Math.max(count, 1);
@@ -84,14 +84,14 @@ class Stage {
     discs();
     const longest = Math.max(0, ...[...this.nodes.values()].map((node) => node.data.label.length));
     if (ringed && count > MESH_MAX && !this.fits(longest, this.disc)) {
-      // Close to the ring there is room for larger discs, with smaller words.
+      // Move the nodes close to the ring, where larger discs fit, and use a smaller font.
       this.tight = true;
       reach = this.outer - this.band - 8 * k;
       this.disc = Math.min(18 * k, (Math.PI * reach) / (count + Math.PI) - 2.5 * k);
       reach -= this.disc;
       this.gap = (2 * Math.PI * reach) / count;
       if (!this.fits(longest, this.disc)) {
-        // A ring of so many pieces says little: the nodes take its room.
+        // With this many nodes the ring is barely readable, so give its space to the nodes.
         const [outer, band] = [this.outer, this.band];
         this.outer = Math.min(this.width, this.height) / 2 - 10 * k;
         this.band = 0;
@@ -99,7 +99,7 @@ class Stage {
         reach = this.outer - this.disc;
         this.gap = (2 * Math.PI * reach) / count;
         this.bare = this.fits(longest, this.disc);
-        // Long names point to the middle.
+        // Names that still do not fit are drawn radially, towards the centre.
         this.spokes = !this.bare;
         if (this.spokes) [this.outer, this.band] = [outer, band];
       }
@@ -121,14 +121,14 @@ class Stage {
       }
     } else if (ringed && !this.tight) this.disc = Math.min(this.disc, this.outer - this.band - reach - 9 * k);
     else if (!ringed) this.disc = Math.max(6, Math.min(26 * k, (0.42 * this.outer) / Math.sqrt(count || 1)));
-    // Where the walls of a partition run behind the nodes.
+    // Compute the radius at which a partition's boundary passes behind the nodes.
     const name = this.spokes ? Math.min(longest * 6.6 * k + 10 * k, reach * 0.6) : this.disc < 23 * k && !this.columns ? 18 * k : 0;
     this.front.classList.toggle("gs-tight", this.tight && !this.spokes && !this.columns);
     this.behind = Math.max(reach - this.disc - name - 14 * k, 0.1 * this.outer);
-    // A force layout has no shape to keep: it takes the room there is.
+    // A force layout need not keep its aspect ratio, so it fills the available space.
     const [reachX, reachY] = this.stretch ? [this.width / 2 - 42, this.height / 2 - 42] : [reach, reach];
     this.reach = reach;
-    // The box of the clients is in the corner; with columns of names, it is in the middle of the ring.
+    // The clients' box is in the corner, or in the centre of the ring if the names are in columns.
     this.client = this.columns ? { x: this.cx, y: this.cy, r: 38 * k } : { x: 86 * k, y: 26 * k, r: 4 * k };
     const [left, top] = this.columns ? [this.cx - 49 * k, this.cy - 26 * k] : [0, 0];
     put(this.layers.client, { transform: `translate(${px(left)} ${px(top)}) scale(${k})` });
@@ -149,7 +149,7 @@ class Stage {
   }
 
   readColors() {
-    // The canvas takes no variables: an element tells what they come to.
+    // A canvas cannot use CSS variables, so resolve them through a temporary element.
     const probe = html("i", { hidden: "" });
     this.root.append(probe);
     const color = (name) => {

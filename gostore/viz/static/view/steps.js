@@ -1,4 +1,4 @@
-// A recorded run, message by message. Joined with places.js, cards.js and small.js.
+// The step-by-step player of a recorded run. Concatenated with places.js, cards.js and small.js.
 
 function show(model, element) {
   const frames = model.get("frames");
@@ -13,7 +13,7 @@ function show(model, element) {
   const root = make("div", { class: "gs-steps", tabindex: 0 }, make("h3", {}, model.get("title")), controls, says, cards.element);
   element.replaceChildren(root);
 
-  // What the nodes hold after a step: each frame has what it changed.
+  // Compute the nodes' full state after each step, because a frame holds only its changes.
   const after = [];
   for (const frame of frames) {
     const nodes = { ...(after[after.length - 1] ?? Object.fromEntries(names.map((name) => [name, { state: "", attributes: [] }]))) };
@@ -66,7 +66,7 @@ function show(model, element) {
   next.addEventListener("click", () => (halt(), go(at + 1, true)));
   play.addEventListener("click", run);
   range.addEventListener("input", () => {
-    const to = Number(range.value); // before halt() draws, and so puts the slider back
+    const to = Number(range.value); // read it first: halt() redraws, which resets the slider
     halt();
     go(to, false);
   });
@@ -74,7 +74,7 @@ function show(model, element) {
     const act = { ArrowLeft: () => back.click(), ArrowRight: () => next.click(), " ": run }[event.key];
     if (!act || (event.key === " " && event.target.tagName === "BUTTON")) return;
     event.preventDefault();
-    event.stopPropagation(); // the notebook would go to another cell
+    event.stopPropagation(); // otherwise the notebook would move to another cell
     act();
   });
   const first = model.get("first");

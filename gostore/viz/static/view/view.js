@@ -1,8 +1,8 @@
-// -- the whole
+// -- the view: combines the stage, the panels and the time bar, and communicates with the kernel
 
 const TOLD_MS = 8000;
 const LAYOUTS = ["page", "beside", "lecture"];
-// Anywhere in the view: what a key presses.
+// Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
 const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", s: ".gs-to-scenes", e: ".gs-to-election" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
 
@@ -11,7 +11,7 @@ class View {
     this.model = model;
     this.selected = null;
     this.toldUntil = 0;
-    this.told = 0; // lines of a recorded run in the list of events
+    this.told = 0; // number of a recorded run's lines that the event ticker has shown
     this.paused = false;
     this.layout = "page";
     this.heard = performance.now();
@@ -55,7 +55,7 @@ class View {
     this.root.append(this.frame);
     this.root.addEventListener("keydown", (event) => this.key(event));
     this.root.addEventListener("click", (event) => this.explain(event.target.closest("[data-term]")));
-    // An output that is written anew takes the view out of the page, and the focus with it.
+    // Remember the focus: updating the cell's output detaches the view from the page, which loses it.
     this.root.addEventListener("focusin", (event) => (this.focused = event.target));
     this.root.addEventListener("focusout", () => setTimeout(() => {
       if (this.root.isConnected && !this.root.contains(document.activeElement)) this.focused = null;
@@ -64,7 +64,7 @@ class View {
     el.append(this.root);
   }
 
-  // Into another element of the page, with all that it remembers.
+  // Move the view into another element of the page, keeping its state.
   moveTo(element) {
     this.home = element;
     if (this.layout !== "page") return element.replaceChildren(this.away());
@@ -111,19 +111,19 @@ class View {
     this.ask.addEventListener("submit", (event) => {
       event.preventDefault();
       say(this.answer, this.input.value ? "asking…" : "");
-      // The kernel answers between cells, unlike the stream of events, which has a thread of its own there.
+      // The kernel handles requests only between cells. The event stream is not affected, as it has its own thread.
       clearTimeout(this.askTimer);
       this.askTimer = setTimeout(() => {
-        if (this.answer.textContent === "asking…") say(this.answer, "asking… a running cell goes first");
+        if (this.answer.textContent === "asking…") say(this.answer, "asking… waiting for the running cell");
       }, ASK_MS);
       this.model.send({ type: "locate", text: this.input.value });
     });
   }
 
-  // What a click does to the selected node; in a lecture without a line of code.
+  // Build the buttons that inject a fault into the selected node, so that a lecture needs no code.
   buildActions() {
     this.target = html("span", { class: "gs-target", role: "status" });
-    const words = { kill: "End the process at once, as a crash would", restart: "Start it again on its data", cut: "Let no message pass to or from it", heal: "Mend the whole network" };
+    const words = { kill: "Kill the process at once, as a crash would", restart: "Restart it with its data", cut: "Block all messages to and from it", heal: "Heal all network faults" };
     this.buttons = Object.entries(words).map(([what, about]) => {
       const found = html("button", { class: "gs-button", "data-act": what, title: `${about} (key ${KEY_OF[`[data-act=${what}]`]})` }, what);
       found.addEventListener("click", () => {
@@ -132,12 +132,12 @@ class View {
       });
       return found;
     });
-    const ask = html("button", { class: "gs-button gs-ask-why", title: "Why is it as it is? (key w)" }, "why?");
+    const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain its state (key w)" }, "why?");
     ask.addEventListener("click", () => this.askWhy());
     this.actions = html("section", { class: "gs-actions", "aria-label": "Do something to a node" }, this.target, ask, ...this.buttons);
   }
 
-  // What came of a click stays for a while: a picture comes right after it.
+  // Show the result of a click for a while, so that the next picture does not overwrite it at once.
   tell(words) {
     this.toldUntil = performance.now() + TOLD_MS;
     this.aim(words);
@@ -145,7 +145,7 @@ class View {
 
   aim(words) {
     say(this.target, words);
-    put(this.target, { title: words }); // the line may be cut at its end
+    put(this.target, { title: words }); // the text may be truncated
   }
 
   drawActions() {
@@ -169,7 +169,7 @@ class View {
   }
 
   key(event) {
-    // Letters typed here are no commands to the notebook.
+    // Keep the notebook from treating keys typed here as commands.
     event.stopPropagation();
     if (this.scenes.key(event)) return;
     const plain = !event.ctrlKey && !event.metaKey && !event.altKey && !event.target.matches("input[type=text]");
@@ -184,8 +184,8 @@ class View {
     }
   }
 
-  // In the page, beside the notebook, or alone on the screen. The last two hang below the document's body, as an output's
-  // ancestors may clip it or take it out of the page.
+  // Switch between the inline, docked and full-screen layouts. The last two attach the view to the document's body,
+  // because an output's ancestors may clip it or remove it from the page.
   setLayout(layout) {
     if (!LAYOUTS.includes(layout) || layout === this.layout) return;
     const before = this.layout;
@@ -203,10 +203,10 @@ class View {
     }
     if (layout === "beside") this.edge.show();
     else this.edge.hide();
-    if (layout === "lecture") this.root.requestFullscreen?.().catch(() => {}); // without it, it fills the window
+    if (layout === "lecture") this.root.requestFullscreen?.().catch(() => {}); // if this fails, the view still fills the window
     else if (document.fullscreenElement === this.root) document.exitFullscreen();
     this.resize();
-    this.bar.dotText = ""; // its words have another size now
+    this.bar.dotText = ""; // force a redraw, as the font size has changed
     this.bar.draw();
     (layout === "lecture" ? this.lecture : this.beside).focus({ preventScroll: true });
   }
@@ -216,7 +216,7 @@ class View {
     act();
   }
 
-  // In a lecture: the ring, or one consensus group.
+  // In the lecture layout, switch between the ring and the view of one Raft group.
   setElection(shown) {
     if (shown) this.root.dataset.election = "true";
     else delete this.root.dataset.election;
@@ -231,7 +231,7 @@ class View {
   }
 
   resize() {
-    // 28 pixels for the smallest words on a projector of 1920 x 1080: a fortieth of its height.
+    // The smallest text is 28 pixels on a 1920 x 1080 projector, about a fortieth of its height.
     const hall = Math.min(window.innerWidth / 1440, window.innerHeight / 1080);
     this.stage.zoom = this.layout === "lecture" ? Math.max((28 / 11) * hall, 1) : 1;
     this.root.style.setProperty("--u", `${this.layout === "lecture" ? Math.max(hall, 0.5) : 1}px`);
@@ -245,7 +245,7 @@ class View {
     const onMessage = (message) => this.onMessage(message);
     const onVisible = () => this.look();
     const onFullscreen = () => {
-      // Escape leaves the full screen without asking us.
+      // Escape leaves full-screen mode without sending a key event to the view.
       if (!document.fullscreenElement && this.layout === "lecture" && this.wasFull) this.setLayout("page");
       this.wasFull = document.fullscreenElement === this.root;
     };
@@ -292,7 +292,7 @@ class View {
     };
   }
 
-  // Whether anybody sees what moves; the kernel is told, and sends the whole state when it is so again.
+  // Report changes of visibility to the kernel, which resends the whole state when the view becomes visible again.
   look() {
     const seen = this.inSight && !document.hidden && !this.paused;
     if (seen === this.seen) return;
@@ -305,7 +305,7 @@ class View {
   }
 
   beat() {
-    // A browser that is gone cannot say so: who looks says it again and again.
+    // A closed browser cannot report that it is gone, so a visible view sends periodic heartbeats.
     this.beats = ((this.beats ?? 0) + 1) % SIGHT_BEATS;
     if (!this.beats && !this.recorded) this.model.send({ type: "sight", view: this.id, seen: true });
     this.stage.fade();
@@ -321,7 +321,7 @@ class View {
     else if (message.type === "tick") this.onTick(message);
   }
 
-  // What has been done is seen in the picture; what was refused is told for a while.
+  // Handle the result of a fault action. Success shows in the picture; an error is displayed for a while.
   onDone({ error }) {
     this.toldUntil = 0;
     if (error) this.tell(error);
@@ -362,9 +362,9 @@ class View {
     if (!this.paused && this.bar.t === null) this.apply(picture);
   }
 
-  // What the time bar shows; nothing of it is news.
+  // Draw the frame that the time bar has selected.
   showFilm(picture, ring, pulses, slow) {
-    const jump = slow === undefined; // what differs then has not just changed hands
+    const jump = slow === undefined; // after a seek, do not highlight ring differences as moved ranges
     if (ring && ring !== this.stage.ring) this.stage.setRing(ring, jump);
     if (this.recorded) {
       const lines = this.recorded.lines.filter((line) => line.t <= this.bar.t + 0.05);
@@ -380,7 +380,7 @@ class View {
     const before = this.picture;
     this.picture = picture;
     const state = (one) => one.nodes?.find((node) => node.id === this.selected)?.state;
-    if (state(before) !== state(picture)) this.toldUntil = 0; // what was said of it may not be true any more
+    if (state(before) !== state(picture)) this.toldUntil = 0; // the message about this node may be out of date
     this.speak(before, picture);
     this.root.dataset.mode = picture.mode;
     this.root.dataset.kind = picture.kind ?? "store";
@@ -407,7 +407,7 @@ class View {
     this.showStatus();
   }
 
-  // What an event means is the answer to a scene's question: until that is told, the headline says what has happened.
+  // Return the headline. While a demo's question is open, omit the consequences, which would give away the answer.
   storyOf(picture) {
     return this.scenes.open ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
   }
@@ -472,7 +472,7 @@ class View {
     if (this.layout === "lecture" && id !== null) this.askWhy();
   }
 
-  // After a pause or a rewind: what is now.
+  // Return to the live state after a pause or a rewind.
   catchUp() {
     this.stage.clear();
     this.stage.setRing(this.model.get("ring"), true);

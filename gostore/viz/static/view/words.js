@@ -1,31 +1,31 @@
-// -- what the words mean, and why things are as they are
+// -- the glossary, the legend and the "why?" panel
 //
-// Every word that a newcomer may not know is marked: learn(element, "term"). A click explains it in place, without the
-// kernel; where the journal knows what led to it, the kernel adds that. Words that are not only of the picture come
-// from gostore/core/glossary.py; assets.py puts its texts here as GLOSSARY.
+// Every term that a newcomer may not know is marked with learn(element, "term"). A click explains it in place, without
+// the kernel. If the journal shows what caused the current state, the picture includes that explanation too. Terms that
+// are not specific to the view come from gostore.core.glossary, whose texts gostore.viz.assets inserts as GLOSSARY.
 
-// What the glossary says, and how the picture shows it.
+// Return a term's definition from the glossary, followed by a note on how the view shows it.
 const glossary = (word, shown = "") => `${GLOSSARY[word].replaceAll("`", "")} ${shown}`.trim();
 
 const WORDS = {
   node: ["node", glossary("node")],
-  online: ["online", "The members agree that this node is alive and does its part."],
+  online: ["online", "The members agree that this node is alive and working."],
   suspect: ["suspected", glossary("suspected")],
   cut: ["cut off", "It runs, but the network is cut and its side has no majority. It can decide nothing."],
   gone: ["down", "It does not run or does not answer any more: it was killed, has crashed, or the members have declared it offline."],
-  stopped: ["stopped", "It has left in order, after handing over its data."],
+  stopped: ["stopped", "It has shut down gracefully, after handing over its data."],
   starting: ["starting", "Its process runs, and it reads its disk. Then it joins the others."],
-  paused: ["paused", "Its process is suspended. It runs no code and answers nobody, and goes on when it is resumed."],
-  arriving: ["joining", "It is on its way into the cluster, or back, and gets its part of the data."],
-  departing: ["leaving", "It is on its way out and hands over its data first."],
+  paused: ["paused", "Its process is suspended. It runs no code and answers nobody, and continues when it is resumed."],
+  arriving: ["joining", "It is joining or rejoining the cluster, and receives its share of the data."],
+  departing: ["leaving", "It is leaving the cluster, and hands over its data first."],
   master: ["master", glossary("master", "The dotted circle marks it.")],
   epoch: ["epoch", glossary("epoch")],
   shards: ["shards", glossary("shard")],
   replicas: ["R (copies)", "How many nodes hold each piece of data."],
   ring: ["the ring", glossary("ring", "A coloured arc belongs to the node of that colour.")],
-  color: ["colours", "A colour, with its texture, always means one node. Vermilion always means trouble. Everything else is told by shape and word."],
+  color: ["colours", "A colour, with its texture, always means one node. Vermilion always means a fault. Everything else is distinguished by shape and label."],
   call: ["request", "A dot: one node or client asks another for something."],
-  copy: ["copy", "A square: data on their way to another copy: entries of a log, or chunks of a file."],
+  copy: ["copy", "A square: data being replicated, either log entries or chunks of a file."],
   gossip: ["heartbeat", "A diamond: nodes ask each other whether they are alive, and pass on news of the members."],
   dropped: ["dropped", "A cross: the message did not arrive."],
   wall: ["partition", glossary("partition", "The dashed wall marks it.")],
@@ -34,34 +34,34 @@ const WORDS = {
   leader: ["leader", glossary("leader")],
   term: ["term", glossary("term", "A term that is marked has just begun.")],
   commit: ["committed", glossary("commit index")],
-  stands: ["asks for votes", "It has heard no leader for a while and wants to lead."],
+  stands: ["asks for votes", "It is a candidate: it has not heard from a leader for a while, and has started an election."],
   quiet: ["quiet", "All copies are equal and nothing is written, so the group sends no messages."],
-  lag: ["lacks", "So many entries of the log have not reached this copy yet. The leader sends them."],
-  changes: ["changes of a group", "A copy moves one step at a time: the newcomer learns the log (+), then takes the place of the one that leaves."],
+  lag: ["lacks", "The replication lag: this many log entries have not reached this copy yet. The leader sends them."],
+  changes: ["changes of a group", "A replica moves in two steps: the new one catches up on the log as a learner (+), then replaces the one that leaves."],
   learner: ["learner", glossary("learner")],
   snapshot: ["snapshot", glossary("snapshot")],
-  alone: ["one voter", "Only one node can vote in this group: the group is lost with it."],
-  calls: ["requests/s", "What clients and nodes ask of each other, heartbeats left out."],
+  alone: ["one voter", "Only one node can vote in this group: the group cannot survive its loss."],
+  calls: ["requests/s", "Requests from clients and between nodes, not counting heartbeats."],
   commits: ["commits/s", "Transactions that the database has made permanent."],
   missing: ["copies missing", "Chunks of files that have fewer copies than they should. Repair makes new ones."],
   chunks: ["chunks", glossary("chunk")],
   world: ["world", "processes: real processes on this computer. hosts: a cluster that runs elsewhere. classroom: students' notebooks have joined. simulation: one process computes everything, faults and time included, from a seed."],
   placement: ["placement", "The class that decides which node owns what. You can write your own."],
   balance: ["balance", "How evenly the ring is shared. Equal shares mean equal work."],
-  repair: ["repair", "Copies that a node held are made anew when the members have given it up."],
+  repair: ["repair", "When the members declare a node offline, the copies that it held are recreated on other nodes."],
   incarnation: ["incarnation", glossary("incarnation")],
-  process: ["process", "The number that the operating system has given to the node's process."],
+  process: ["process", "The id (PID) of the node's operating system process."],
   address: ["address", "Where other nodes reach this one: host and port."],
   rest: ["REST", "Where programs reach the cluster's files over HTTP."],
-  events: ["events", "What has happened, the newest first. The tag says where. cls: the list of members. db: the database. fs: files. storage: disks. repair: copies. fault: what was done to the cluster. policy: a part that was replaced. protocol: your own class."],
+  events: ["events", "What has happened, the newest first. The tag names the component. cls: the list of members. db: the database. fs: files. storage: disks. repair: copies. fault: injected faults. policy: a class that was installed in a policy slot. protocol: your own class."],
   status: ["live", "live: this is the cluster now. the past: the time bar was moved back. no news: the notebook's kernel sends nothing. Either the computer is busy, or the kernel was restarted, which ends its clusters."],
   busy: ["machine overloaded", "The computer is too busy for the nodes: answers come late, and healthy nodes may be suspected."],
 };
 
-// The words for the state of a node, and what explains them.
+// Maps each displayed node state to the key of its explanation in WORDS.
 const STATE_WORDS = { online: "online", starting: "starting", joining: "arriving", "cut off": "cut", suspected: "suspect", paused: "paused", leaving: "departing", down: "gone", stopped: "stopped" };
 
-// Clicking the element, or pressing Enter on it, explains `term`; `about` is what the kernel is asked for as well.
+// Make a click or Enter on the element explain `term`. `about` names the topic of an additional "why?" explanation.
 function learn(element, term, about = "") {
   element.dataset.term = term;
   if (about) element.dataset.about = about;
@@ -71,7 +71,7 @@ function learn(element, term, about = "") {
   return element;
 }
 
-// What a word means, and why things are as they are at the moment that is shown: every picture brings its answers.
+// The "why?" panel: a term's definition, and the explanation for the displayed instant, which every picture includes.
 class Answer {
   constructor(onClose) {
     this.title = html("h3", { tabindex: -1 });
@@ -90,12 +90,12 @@ class Answer {
     this.title.focus({ preventScroll: true });
   }
 
-  // The same question, at the moment of this picture.
+  // Update the open explanation for a new picture.
   show(picture) {
     if (this.element.hidden) return;
     const node = this.about.startsWith("node:") && picture.nodes.find((one) => `node:${one.id}` === this.about);
     const [name, meaning] = WORDS[node ? STATE_WORDS[node.state] : this.term] ?? ["", ""];
-    const [title, text] = picture.answers?.[this.about] ?? (this.about ? ["Why?", "Nothing is known of it (any more)."] : [name, ""]);
+    const [title, text] = picture.answers?.[this.about] ?? (this.about ? ["Why?", "No information about it is available."] : [name, ""]);
     say(this.title, title);
     say(this.text, text);
     this.text.hidden = !text;
@@ -109,7 +109,7 @@ class Answer {
   }
 }
 
-// Everything that the picture may show, in one list.
+// The legend, with an expandable list of all terms that the view may show.
 class Legend {
   constructor() {
     const key = (name, shape) => svg("svg", { width: 18, height: 18, viewBox: "-9 -9 18 18", "aria-hidden": "true", class: `gs-key gs-key-${name}` }, shape);
