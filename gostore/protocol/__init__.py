@@ -1,6 +1,7 @@
-"""Protocols: run a class of your own on every node. See ``docs/protocols.md``.
+"""Run a user-defined protocol class on every node of a real or simulated cluster. See ``docs/protocols.md``.
 
-``prepare(Turn)`` compiles a class once, for many clusters.
+:mod:`gostore.protocol.node` turns the callbacks of the class into actions, and :mod:`gostore.protocol.driver` performs
+them. ``prepare(Turn)`` compiles a class once so that many clusters can run it.
 """
 
 from __future__ import annotations
@@ -15,11 +16,15 @@ if TYPE_CHECKING:
     from gostore.protocol.program import Runnable
 
 CHANNELS: Final = ("lossy", "fifo")
-"""``lossy``: datagrams. ``fifo``: ordered and reliable, as long as both nodes live."""
+"""The supported kinds of channel: ``lossy`` sends datagrams; ``fifo`` is ordered and reliable while both nodes are up.
+"""
 
 
 def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
-    """The class, compiled and checked. Raises :class:`PolicyError` that shows the line at fault."""
+    """Compile and validate a protocol class, and return it in the form that a cluster can run.
+
+    A protocol that is already prepared is returned unchanged. Raises :class:`PolicyError`, which shows the faulty line.
+    """
     from gostore.core.slots import PolicySource
     from gostore.protocol.program import Program
     from gostore.usercode.bounds import Bounds
@@ -28,14 +33,17 @@ def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
         return protocol
     source = protocol if isinstance(protocol, PolicySource) else policy_source(cast(type, protocol))
-    found = Program(source)
+    program = Program(source)
     with Bounds(1).applied():
-        found.check()
-    return found
+        program.check()
+    return program
 
 
 def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runnable]:
-    """The classes of single nodes; checks ``channels``, too. Raises :class:`ConfigError`."""
+    """Validate the options ``others`` and ``channels``, and return the prepared protocol of each node in ``others``.
+
+    ``others`` maps a node name to the class that this node runs instead of the main one. Raises :class:`ConfigError`.
+    """
     if channels not in CHANNELS:
         raise ConfigError(f"channels = {channels!r}: allowed are {', '.join(CHANNELS)}")
     if others is not None and not isinstance(others, Mapping):
@@ -46,14 +54,17 @@ def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runna
 def opened(
     program: Runnable, others: Mapping[str, Runnable]
 ) -> tuple[Runnable, dict[str, Runnable], list[Callable[[], None]]]:
-    """The same for one cluster, and what this has to call at its end. Programs have processes of their own."""
-    made = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
-    ends = [one.close for one in made.values() if hasattr(one, "close")]
-    return made[id(program)], {name: made[id(one)] for name, one in others.items()}, ends
+    """Open ``program`` and ``others`` for one cluster, and return them with the functions to call at its shutdown.
+
+    External programs need this because they run in separate processes. Protocol classes are returned unchanged.
+    """
+    instances = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
+    closers = [instance.close for instance in instances.values() if hasattr(instance, "close")]
+    return instances[id(program)], {name: instances[id(other)] for name, other in others.items()}, closers
 
 
 def names_of(program: Runnable, nodes: int) -> list[str]:
-    """The names of so many nodes: n1, n2, ..., unless the program is used to other ones."""
+    """Return the names for a cluster of ``nodes`` nodes: n1, n2, ..., unless the program has its own naming scheme."""
     if (names := getattr(program, "names", None)) is not None:
         return list(names)
     first = getattr(program, "first", 1)
@@ -61,12 +72,12 @@ def names_of(program: Runnable, nodes: int) -> list[str]:
 
 
 def beside(program: Runnable) -> dict[str, Runnable]:
-    """What runs beside the nodes, on machines of its own: name -> protocol."""
+    """Return the auxiliary services that the program needs, by name. Each runs as a protocol on a separate machine."""
     return program.beside() if hasattr(program, "beside") else {}
 
 
 def refuse_store_options(**options: Any) -> None:
-    """Raises :class:`ConfigError` for an option that only the full store has."""
+    """Raise :class:`ConfigError` if any of ``options`` is set; they apply to the full store, not to a protocol."""
     for name, value in options.items():
         if value:
             raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this")

@@ -1,4 +1,4 @@
-"""The callbacks of a protocol class, and methods that were probably meant to be one."""
+"""The names of a protocol class's callbacks, and detection of misspelled ones."""
 
 from __future__ import annotations
 
@@ -8,18 +8,19 @@ from difflib import get_close_matches
 from typing import Final
 
 CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1}
-"""Name -> arguments, without ``self``."""
+"""Maps the name of each callback to its number of arguments, not counting ``self``."""
 
 _PREFIX: Final = "on_"
 
 _BY_TEXT: Final = ("getattr", "vars", "dir", "eval", "attrgetter", "methodcaller", "getmembers", "__getattribute__")
-"""What finds a method by a text that may be put together while the class runs."""
+"""Functions that can look up a method by a name computed at run time, which static analysis cannot follow."""
 
 
 def misspelled(cls: type, source: str) -> tuple[str, str] | None:
-    """A method that resembles a callback which the class lacks, and that callback.
+    """Find a method whose name resembles a callback that the class lacks; return ``(method, callback)`` or None.
 
-    Helper methods may have any name, so one that the class may use itself is not meant. ``source``: of ``cls``.
+    Helper methods may have any name, so a method that the class may call itself is not reported. ``source`` is the
+    source code of ``cls``.
     """
     tree = _parsed(source)
     missing = [name.removeprefix(_PREFIX) for name in CALLBACKS if not callable(getattr(cls, name, None))]
@@ -38,7 +39,10 @@ def _parsed(source: str) -> ast.Module:
 
 
 def _methods(tree: ast.Module, cls: type) -> list[str]:
-    """Those that stand in the source, without a decorator, which may register them."""
+    """Return the names of the methods that the source defines for ``cls`` and its bases.
+
+    Decorated methods are omitted, because a decorator may register them.
+    """
     classes = {base.__name__ for base in cls.__mro__}
     return [
         method.name
@@ -53,10 +57,10 @@ def _may_be_used(name: str, tree: ast.Module) -> bool:
     for part in ast.walk(tree):
         match part:
             case ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Constant(), *_]):
-                continue  # its text is found below
-            case ast.Call(func=ast.Name(id=found) | ast.Attribute(attr=found)) if found in _BY_TEXT:
+                continue  # the constant name is matched by the last case when the walk reaches it
+            case ast.Call(func=ast.Name(id=identifier) | ast.Attribute(attr=identifier)) if identifier in _BY_TEXT:
                 return True
-            case ast.Attribute(attr=found) | ast.Name(id=found) | ast.Constant(value=found):
-                if found in (name, "__dict__"):
+            case ast.Attribute(attr=identifier) | ast.Name(id=identifier) | ast.Constant(value=identifier):
+                if identifier in (name, "__dict__"):
                     return True
     return False

@@ -1,7 +1,8 @@
-"""Ordered, reliable channels between real processes, for protocols that assume them (``channels="fifo"``).
+"""Reliable FIFO channels between real processes, for protocols that assume them (``channels="fifo"``).
 
-One call at a time carries all messages that wait for a peer; the next follows when it is acknowledged. After a time-out
-it is unknown whether a call has arrived, so each message has a number and the receiver skips duplicates.
+One RPC at a time carries a batch of the messages queued for a peer; the next batch is sent when the previous one is
+acknowledged. After a timeout the sender cannot know whether the batch arrived, so each message has a sequence number
+and the receiver skips duplicates.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ BATCH_SIZE_BYTES: Final = 256 * 1024
 ATTEMPT_TIMEOUT_S: Final = 1.0
 RETRY_S: Final = 0.05
 WAITING_MAX: Final = 100_000
-"""Messages that wait for one peer; a cut that lasts longer loses the oldest."""
+"""The maximum number of messages queued for one peer. If a long partition fills the queue, the oldest are dropped."""
 
 
 class Ordered:
-    """Both ends of a node's channels. ``life``: which start of the node it is."""
+    """The sending and receiving ends of one node's FIFO channels. ``life`` is the node's incarnation number."""
 
     def __init__(self, env: Env, endpoint: Endpoint, life: int) -> None:
         self._env = env
@@ -30,10 +31,10 @@ class Ordered:
         self._life = life
         self._waiting: dict[str, deque[tuple[Any, ...]]] = {}
         self._first: dict[str, int] = {}
-        """Place of the first message that waits for a peer."""
+        """The sequence number of the first queued message for each peer."""
         self._sending: dict[str, None] = {}
         self._next: dict[str, tuple[int, int]] = {}
-        """Peer -> (its life, the place that comes next)."""
+        """Maps each peer to its incarnation and the next sequence number expected from it."""
 
     def send(self, to: str, message: tuple[Any, ...]) -> None:
         waiting = self._waiting.setdefault(to, deque())
@@ -62,7 +63,7 @@ class Ordered:
                         to, "protocol", "take_all", self._life, first, batch, timeout_s=ATTEMPT_TIMEOUT_S
                     )
                 except Forgotten:
-                    pass  # it died with them
+                    pass  # the peer has restarted, so the batch is lost with its previous incarnation
                 except GoStoreError:
                     await asyncio.sleep(RETRY_S)
                     continue
@@ -74,10 +75,14 @@ class Ordered:
             del self._sending[to]
 
     def fresh(self, sender: str, life: int, first: int, messages: list[Any]) -> list[Any]:
-        """Those of a batch that have not come before."""
-        known, following = self._next.get(sender, (life, first))
-        if life < known:
+        """Return the messages of a received batch that are not duplicates, and record them as received.
+
+        ``first`` is the sequence number of the batch's first message. A batch from an older incarnation (``life``) of
+        the sender is discarded.
+        """
+        known_life, expected = self._next.get(sender, (life, first))
+        if life < known_life:
             return []
-        had = max(following - first, 0) if life == known else 0
-        self._next[sender] = (life, max(first + len(messages), following if life == known else 0))
-        return messages[had:]
+        duplicates = max(expected - first, 0) if life == known_life else 0
+        self._next[sender] = (life, max(first + len(messages), expected if life == known_life else 0))
+        return messages[duplicates:]

@@ -1,6 +1,7 @@
-"""Runs the core of a protocol node on an event loop, real or simulated: timers, saves, events and figures.
+"""Runs the core of a protocol node on a real or simulated event loop, and performs the core's actions.
 
-What differs between the worlds is a :class:`Wire`: how a message gets to another node and an answer to a client.
+The driver sets timers, writes saved values, publishes events and keeps statistics. Only the :class:`Wire` differs
+between real and simulated clusters: it carries messages to other nodes and replies to clients.
 """
 
 from __future__ import annotations
@@ -34,65 +35,68 @@ from gostore.usercode.clocks import Clock
 from gostore.usercode.failures import failure_facts
 
 SERVICE: Final = "protocol"
-"""The ``service`` of a protocol's messages in the journal."""
+"""The value of the ``service`` field in the journal events of a protocol's messages."""
 
 CIRCLE_MAX: Final = 20_000
-"""Messages and timers of one node within a second in which no client asks anything; more is a flood."""
+"""The most messages and timers that a node may produce in one second without any client request; more is a flood."""
 
 NOTE_CHARACTERS: Final = 500
 DELIVERED_SHOWN: Final = 5
 
 
 class Timer(Protocol):
-    """What a driver needs of an ``asyncio.TimerHandle``."""
+    """The part of the ``asyncio.TimerHandle`` interface that a driver uses."""
 
     def cancel(self) -> None: ...
     def when(self) -> float: ...
 
 
 class Wire(Protocol):
-    """The way to others."""
+    """The driver's interface to the network, the clients and the timers. Real and simulated clusters implement it."""
 
     @property
     def faults(self) -> Sized:
-        """Empty as long as nothing was injected; then :meth:`fault` need not be asked."""
+        """The injected link faults. While this is empty, the driver does not need to call :meth:`fault`."""
         ...
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
-        """A message leaves. ``number`` and ``stamp`` travel with it, for the journal."""
+        """Send a message to the node ``to``. Its ``number`` and timestamp are sent with it, for the journal."""
         ...
 
     def fault(self, to: str) -> LinkFault:
-        """What was injected between this node and ``to``. The wire itself delays, loses and doubles."""
+        """Return the fault injected on the link to ``to``. The wire itself applies delay, loss and duplication."""
         ...
 
     def reply(self, request: int, ok: bool, data: bytes) -> None: ...
 
     def delivered(self, data: bytes) -> Any:
-        """A value that the class has delivered, as its event takes it to the journal."""
+        """Convert a value that the protocol has delivered into the form that its ``deliver`` event carries."""
         ...
 
     def asked(self) -> int:
-        """How many requests clients have made so far."""
+        """Return the number of requests that clients have made so far."""
         ...
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
-        """Set a timer. The function uses nothing of asyncio but the node's loop."""
+        """Call ``function(name)`` after ``seconds``. The function uses no asyncio state other than the node's loop."""
         ...
 
     def failed(self, error: BaseException) -> None:
-        """The class raised this: the node is to end, as if it had crashed."""
+        """Terminate the node as if it had crashed, because the protocol class raised ``error``."""
         ...
 
 
 class Figures:
-    """What a node counts. They may outlive it: a simulation adds up all lives."""
+    """Counters of a node's messages, requests, callbacks, saves and deliveries.
+
+    The counters can outlive one incarnation: a simulation accumulates them across restarts.
+    """
 
     __slots__ = ("callbacks", "delivered", "messages", "recent", "requests", "saved_bytes", "saves")
 
     def __init__(self) -> None:
         self.messages: defaultdict[str, list[float]] = defaultdict(lambda: [0, 0, 0, 0.0])
-        """Label -> sent, received, bytes sent, seconds on the way of those received."""
+        """Maps a message label to [messages sent, messages received, bytes sent, total delay in seconds on receipt]."""
         self.requests: dict[str, int] = {}
         self.callbacks = self.saves = self.saved_bytes = self.delivered = 0
         self.recent: list[str] = []
@@ -114,21 +118,21 @@ class Figures:
 
 
 class Postmark:
-    """Stamps the messages of a node, and publishes them as events."""
+    """Gives a node's messages hybrid logical timestamps, and publishes their ``send`` and ``recv`` events."""
 
     def __init__(self, env: Env) -> None:
         self._env = env
 
     def sent(self, to: str, number: int, label: str, data: bytes) -> int:
-        """A message leaves; returns its stamp."""
+        """Publish the ``send`` event of an outgoing message, and return the message's timestamp."""
         stamp, events = self._env.hlc.sent(), self._env.events
         if events.messages:
-            content = content_of(data)  # now, as the journal must not keep large messages
+            content = content_of(data)  # shortened now, because the journal must not retain large messages
             events.publish_message("send", None, stamp, fields_sent, (to, number, label, len(data), content))
         return stamp
 
     def received(self, sender: str, number: int, label: str, size_bytes: int, stamp: int) -> None:
-        """A message with this stamp has arrived."""
+        """Merge an incoming message's timestamp into the node's logical clock, and publish the ``recv`` event."""
         merged, events = self._env.hlc.received(stamp), self._env.events
         if events.messages:
             parts = (sender, number, label, size_bytes)
@@ -136,9 +140,10 @@ class Postmark:
 
 
 class Driver:
-    """One start of one node. ``clock``: the node's clocks, in seconds from the cluster's start.
+    """Runs one incarnation of a protocol node: passes events to its core and performs the resulting actions.
 
-    ``names``: of all nodes, where many share this process and thus the set.
+    ``clock`` provides the node's clocks, in seconds since the cluster's start. ``names`` is the set of all node names,
+    which the nodes share when many of them run in this process.
     """
 
     def __init__(
@@ -157,10 +162,10 @@ class Driver:
         self.figures = figures or Figures()
         self.life = life
         self.saves = False
-        """Whether a value is on its way to the disk."""
+        """Whether a write of the saved value is in progress."""
         self.core: Core
         self.after_callback: Callable[[], None] | None = None
-        """None: nobody looks on."""
+        """An observer that is called after every callback, or None."""
         self._env = env
         self._program = program
         self._wire = wire
@@ -171,16 +176,16 @@ class Driver:
         self._postmark = postmark or Postmark(env)
         self._timers: dict[Hashable, Timer] = {}
         self.sent = 0
-        """How many messages it has sent."""
+        """The number of messages that this incarnation has sent."""
         self._actions_left = CIRCLE_MAX
-        """Until the next :meth:`_take_stock`."""
-        self._stock = (0, 0.0)
-        """As of the latest one: requests of clients, time."""
+        """The number of actions that remain until the next :meth:`_check_flood`."""
+        self._last_check = (0, 0.0)
+        """The count of client requests, and the time, at the last flood check."""
         self._requests: dict[int, tuple[int, str]] = {}
         self._saved = SavedValue(env.disk)
 
     def start(self) -> None:
-        """Make the user's object and call ``on_start``; whatever goes wrong is a failure of the node."""
+        """Create the user's object and call ``on_start``. Any exception is reported as a failure of the node."""
         env = self._env
         env.events.publish("node_started", incarnation=self.life)
         try:
@@ -198,17 +203,17 @@ class Driver:
         self._do(self.core.start())
 
     def stop(self) -> None:
-        """No timer fires any more."""
+        """Cancel all timers."""
         for timer in self._timers.values():
             timer.cancel()
         self._timers.clear()
 
     def end(self) -> None:
-        """The node's process is gone: a core that runs something outside of this process ends it."""
+        """Let the core release anything that it runs outside this process, after the node has terminated."""
         if (end := getattr(getattr(self, "core", None), "end", None)) is not None:
             end()
 
-    # events of the world
+    # incoming events
 
     def on_message(self, sender: str, number: int, stamp: int, delay_s: float, label: str, data: bytes) -> None:
         core = self.core
@@ -221,7 +226,11 @@ class Driver:
         self._do(core.message(sender, data))
 
     def on_request(self, request: int, operation: int, kind: str, args: tuple[Any, ...]) -> None:
-        """``request``: what :meth:`Wire.reply` is told; ``operation``: its number in the client's history."""
+        """Pass a client request to the core.
+
+        ``request`` is the id to pass to :meth:`Wire.reply`; ``operation`` is the request's number in the client
+        history.
+        """
         if self.core.failed:
             return
         self._requests[request] = (operation, kind)
@@ -231,16 +240,16 @@ class Driver:
         self._do(self.core.request(request, kind, args))
 
     def timers_left(self) -> list[tuple[Hashable, float]]:
-        """The timers that are set, with the seconds until each expires, in the order in which they were set."""
+        """Return the name and the remaining seconds of each pending timer, in the order in which they were set."""
         now = self._loop.time()
         return [(name, max(timer.when() - now, 0.0)) for name, timer in self._timers.items()]
 
     def open_requests(self) -> dict[int, tuple[int, str]]:
-        """Number -> operation in the client's history, and kind."""
+        """Return the unanswered requests: request id -> (operation number in the client history, kind of request)."""
         return dict(self._requests)
 
     def go_on(self, sent: int, requests: dict[int, tuple[int, str]]) -> None:
-        """Begin as a node that has sent so many messages, and has these requests open."""
+        """Restore the count of sent messages and the unanswered requests when the node resumes from a checkpoint."""
         self.sent = sent
         self._requests.update(requests)
 
@@ -248,16 +257,16 @@ class Driver:
         self.core.meet(peers)
 
     def fire(self, name: Hashable) -> None:
-        """A timer is to expire now."""
+        """Make the timer ``name`` expire immediately."""
         self._cancel(name)
         self._do(self.core.timer(name))
 
     def _expire(self, name: Hashable) -> None:
-        self._timers.pop(name, None)  # the class may have changed a name that is an object
+        self._timers.pop(name, None)  # the name may be a mutable object that the protocol has changed
         self._do(self.core.timer(name))
 
     async def write(self, data: bytes) -> None:
-        """Put the value that the class saves on the disk, then go on with :meth:`wrote`."""
+        """Write the protocol's saved value to disk, then call :meth:`wrote`. A disk error terminates the node."""
         try:
             await self._saved.write(data)
         except OSError as error:
@@ -266,7 +275,7 @@ class Driver:
         self.wrote(len(data))
 
     def wrote(self, size_bytes: int) -> None:
-        """The latest save is on the disk."""
+        """Report to the core that the latest save is durable, and perform the actions that were waiting for it."""
         self.saves = False
         self.figures.saves += 1
         self.figures.saved_bytes += size_bytes
@@ -278,7 +287,7 @@ class Driver:
     def _do(self, actions: list[Action]) -> None:
         self.figures.callbacks += 1
         for action in actions:
-            if type(action) is Send:  # the most frequent, and then timers
+            if type(action) is Send:  # fast paths for the most frequent actions: sends, then timers
                 self._send(action)
                 continue
             if type(action) is SetTimer:
@@ -300,16 +309,20 @@ class Driver:
                     self._fail(action)
         self._actions_left = left = self._actions_left - len(actions)
         if left < 0:
-            self._take_stock()
+            self._check_flood()
         if self.after_callback is not None:
             self.after_callback()
 
-    def _take_stock(self) -> None:
-        """Nodes that answer each other with ever more messages never come to rest, though each callback is short."""
-        asked, since_s = self._stock
-        self._stock = self._wire.asked(), self._loop.time()
+    def _check_flood(self) -> None:
+        """Flag a flood if the node produced :data:`CIRCLE_MAX` actions within a second without any client request.
+
+        This catches nodes that answer each other with ever more messages. They never become idle, although each
+        callback is short.
+        """
+        asked, since_s = self._last_check
+        self._last_check = self._wire.asked(), self._loop.time()
         self._actions_left = CIRCLE_MAX
-        if self._stock[0] == asked and self._stock[1] - since_s < 1:
+        if self._last_check[0] == asked and self._last_check[1] - since_s < 1:
             self.core.refuse(f"more than {CIRCLE_MAX:,} messages and timers in a second, and nobody asked for anything")
 
     def _send(self, action: Send) -> None:
@@ -325,7 +338,10 @@ class Driver:
         wire.send(to, number, stamp, label, data)
 
     def _altered(self, fault: LinkFault, to: str, number: int, data: bytes) -> bytes:
-        """What arrives of a message. The journal has what was sent, and an event if that is not the same."""
+        """Apply a link fault that tampers with messages, and return the bytes that the receiver will get.
+
+        The journal records the original message, plus an ``altered`` event if the fault changed it.
+        """
         message = unpack(data)
         arrives = fault.altered(message, self._env.rng)
         if arrives is message:
@@ -340,7 +356,7 @@ class Driver:
         self._timers[name] = self._wire.call_later(seconds, self._expire, name)
 
     def _reply(self, action: Reply) -> None:
-        # A program may answer a request that another node has passed on to it.
+        # An external program may reply to a request that another node has forwarded to it.
         operation, kind = self._requests.pop(action.request, (-1, "a request of another node"))
         if self._env.events.active:
             value = short(unpack(action.data))
@@ -357,10 +373,10 @@ class Driver:
         if (timer := self._timers.pop(name, None)) is not None:
             timer.cancel()
 
-    # what is told to people
+    # output, failures and status
 
     def _note(self, text: str) -> None:
-        """The class prints, perhaps while it is defined."""
+        """Publish text that the protocol printed as a ``note`` event. This may happen while the class is loading."""
         self._env.events.publish("note", text=text[:NOTE_CHARACTERS])
 
     def _fail(self, failed: Failed) -> None:
@@ -368,7 +384,7 @@ class Driver:
             lift()
         self.stop()
         source = self._program.source
-        if failed.facts:  # of another process, which knows only the lines of the source
+        if failed.facts:  # reported by another process, which knows only line numbers within the shipped source
             facts = {**failed.facts, "line": source.place_of(failed.facts["line"])[1]}
         else:
             facts = failure_facts(source, failed.callback, failed.error)
@@ -376,11 +392,14 @@ class Driver:
         self._wire.failed(failed.error)
 
     def fail(self, error: BaseException) -> None:
-        """End the node for an error outside of its callbacks."""
+        """Terminate the node because of an error that occurred outside its callbacks."""
         self._fail(Failed("the node", error))
 
     def status(self) -> dict[str, Any]:
-        """What a snapshot shows of the node. ``attributes``: of the user's object, in the order of their making."""
+        """Return the node's entry in a cluster snapshot.
+
+        ``attributes`` lists the attributes of the user's object, in the order in which they were created.
+        """
         return {
             "name": self._env.name,
             "life": self.life,
@@ -392,7 +411,7 @@ class Driver:
 
 
 def fields_sent(to: str, number: int, label: str, size_bytes: int, content: bytes) -> dict[str, Any]:
-    """The fields of the event ``send``."""
+    """Return the fields of the ``send`` event for a protocol message."""
     return {
         "message": number, "to": to, "service": SERVICE, "function": label, "frame": "message", "request": 0,
         "bytes": size_bytes, "transport": "udp", "content": content,
@@ -400,7 +419,7 @@ def fields_sent(to: str, number: int, label: str, size_bytes: int, content: byte
 
 
 def fields_received(sender: str, number: int, label: str, size_bytes: int) -> dict[str, Any]:
-    """The fields of the event ``recv``."""
+    """Return the fields of the ``recv`` event for a protocol message."""
     return {
         "message": number, "service": SERVICE, "function": label, "frame": "message", "request": 0,
         "bytes": size_bytes, "transport": "udp", "from": sender,

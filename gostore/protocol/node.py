@@ -1,18 +1,19 @@
-"""The pure core of a protocol node: an event goes in, what the node does about it comes out.
+"""The pure core of a protocol node: it takes an event and returns the actions to perform in response.
 
 Theory of operation
 -------------------
-:class:`Core` holds the user's object and runs its callbacks one at a time. What a callback asks for through ``me``
-becomes *actions*, in order: plain values that a driver performs (``gostore.protocol.driver``) and that a search may
-permute. The core itself touches no clock, no network and no disk.
+:class:`Core` holds the user's object and runs its callbacks one at a time. Each call that a callback makes on ``me``
+becomes an *action*, in order. Actions are plain values that a driver performs (:mod:`gostore.protocol.driver`) and that
+the model checker may interleave. The core itself uses no clock, network or disk.
 
-**Messages sent after a save leave only when the saved value is on the disk.** So an action that others can see
-(:class:`Send`, :class:`Reply`, :class:`Deliver`) and that follows a save waits inside the core: the driver is given
-:class:`Write`, and gives back :meth:`Core.written` when the value is on the disk; that returns what has waited. One
-write is under way at a time. Saves that come meanwhile wait together, and the last of them is the next write.
+**Persist before send: a message sent after a save leaves only when the saved value is on disk.** An externally visible
+action (:class:`Send`, :class:`Reply`, :class:`Deliver`) that follows a save is therefore held back in the core. The
+driver receives a :class:`Write` and calls :meth:`Core.written` once the value is durable; that call returns the actions
+that were held back. Only one write is in progress at a time. Saves made in the meantime are coalesced, and the last of
+them becomes the next write.
 
-An exception in a callback ends the node: what it had asked for before the exception happens, as the lines before a
-crash do, and :class:`Failed` is its last action.
+An exception in a callback terminates the node. The actions issued before the exception still take effect, like the
+statements before a crash, and :class:`Failed` is the last action.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ from gostore.usercode.iterators import ENDLESS, EndlessLoop
 from gostore.usercode.steps import Steps
 
 ACTIONS_MAX: Final = 20_000
-"""Of one callback. A node that wants more floods its cluster."""
+"""The maximum number of actions in one callback. A node that exceeds it is flooding its cluster and is terminated."""
 
 WAITING_MAX: Final = 100_000
-"""Actions that wait for the disk."""
+"""The maximum number of actions that may be held back while a save is being written to disk."""
 
 LABEL_CHARACTERS: Final = 40
 
@@ -39,11 +40,11 @@ _NUMBERS: Final = (int, float)
 _FOREVER: Final = math.inf
 
 new_action: Final = tuple.__new__
-"""Makes the frequent actions in half the time that a call of their classes takes."""
+"""Constructs the most frequent actions in half the time that calling their classes takes."""
 
 
 class Send(NamedTuple):
-    """``label``: what the message is called in pictures and figures."""
+    """The action of sending a serialized message to the node ``to``. ``label`` names it in diagrams and statistics."""
 
     to: str
     label: str
@@ -51,7 +52,7 @@ class Send(NamedTuple):
 
 
 class Reply(NamedTuple):
-    """``ok``: false for ``request.fail``; ``data`` is then a text."""
+    """The action of replying to a client request. After ``request.fail``, ``ok`` is false and ``data`` says why."""
 
     request: int
     ok: bool
@@ -59,30 +60,41 @@ class Reply(NamedTuple):
 
 
 class Deliver(NamedTuple):
+    """The action of delivering a serialized value to the application (``me.deliver``)."""
+
     data: bytes
 
 
 class SetTimer(NamedTuple):
+    """The action of starting the timer ``name``, or restarting it if it is already set."""
+
     name: Hashable
     seconds: float
 
 
 class CancelTimer(NamedTuple):
+    """The action of cancelling the timer ``name``."""
+
     name: Hashable
 
 
 class Write(NamedTuple):
-    """Put this on the disk, then call :meth:`Core.written`."""
+    """The action of writing the saved value to disk. The driver then calls :meth:`Core.written`."""
 
     data: bytes
 
 
 class Note(NamedTuple):
+    """The action of logging text that the protocol printed."""
+
     text: str
 
 
 class Failed(NamedTuple):
-    """The node has ended. ``error``: what was raised in ``callback``; ``facts``: where, if the error cannot tell."""
+    """The last action of a node that terminated because ``callback`` raised ``error``.
+
+    ``facts`` describes where the error occurred, if the exception itself does not carry that information.
+    """
 
     callback: str
     error: BaseException
@@ -93,11 +105,11 @@ Action = Send | Reply | Deliver | SetTimer | CancelTimer | Write | Note | Failed
 
 
 class Flood(RuntimeError):
-    """A node sends more than anybody can take."""
+    """Raised in a callback when a node exceeds the limits on messages, timers and other actions."""
 
 
 class Me:
-    """What a protocol knows of its node, and all that it can do."""
+    """A protocol's handle to its node: identity, clock, randomness, messaging, timers and persistent state."""
 
     __slots__ = ("_core",)
 
@@ -116,24 +128,24 @@ class Me:
 
     @property
     def life(self) -> int:
-        """Which start of this node it is, from 1."""
+        """The node's incarnation number: 1 after the first start, and one more after each restart."""
         return self._core.life
 
     @property
     def random(self) -> Rng:
-        """A generator as ``random.Random``; in a simulation it repeats with the seed."""
+        """A random generator with the interface of ``random.Random``. In a simulation, the seed determines it."""
         return self._core.rng
 
     def now(self) -> float:
-        """Seconds since the cluster's start by this node's clock. Other nodes' clocks may differ."""
+        """Return the seconds since the cluster's start, by this node's clock. Other nodes' clocks may differ."""
         return self._core.clock()
 
     def send(self, to: str, message: Any) -> None:
-        """Send a copy of a plain value to another node. It may be lost without a notice."""
+        """Send a copy of a serializable value to the node ``to``. The message may be lost without notice."""
         core = self._core
         if to not in core.known:
             core.look_up(to)
-        # Most messages are dictionaries with a type that is a word.
+        # Fast path: most messages are dictionaries whose type is a short identifier.
         label = message.get("type") if type(message) is dict else None
         if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
             label = label_of(message)
@@ -144,7 +156,7 @@ class Me:
             core.actions.append(action)
 
     def timer(self, name: Hashable, seconds: float) -> None:
-        """Call ``on_timer(name)`` once after so many seconds; set again, it begins anew."""
+        """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it."""
         number = type(seconds) is float or (isinstance(seconds, _NUMBERS) and not isinstance(seconds, bool))
         if not number or not 0 <= seconds < _FOREVER:
             raise ValueError(f"timer({name!r}, {seconds!r}): expected seconds, 0 or more")
@@ -152,21 +164,24 @@ class Me:
         self._core.do(new_action(SetTimer, (name, float(seconds))))
 
     def cancel(self, name: Hashable) -> None:
-        """Forget a timer; one that is not set is no error."""
+        """Cancel the timer ``name``. Cancelling a timer that is not set has no effect."""
         self._core.do(CancelTimer(name))
 
     def save(self, value: Any) -> None:
-        """Keep a value over crashes, in place of the one before. What is sent from now on leaves when it is on disk."""
+        """Persist a value across crashes, replacing the previous one.
+
+        Messages sent after this call leave the node only when the value is on disk.
+        """
         self._core.save(pack(value))
 
     @property
     def saved(self) -> Any:
-        """A copy of the value that was saved last, also in an earlier life; None when there is none."""
+        """A copy of the value that was saved last, even before a restart, or None if nothing has been saved."""
         data = self._core.saved
         return None if data is None else unpack(data)
 
     def deliver(self, value: Any) -> None:
-        """Hand a value to the application."""
+        """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries."""
         self._core.do_later(Deliver(pack(value)))
 
     def __dir__(self) -> list[str]:
@@ -177,7 +192,7 @@ class Me:
 
 
 class Request:
-    """What a client asks. Answer it now or in a later callback, once."""
+    """A client request, as passed to ``on_request``. Answer it once, either now or in a later callback."""
 
     __slots__ = ("_core", "answered", "args", "kind", "number")
 
@@ -189,11 +204,11 @@ class Request:
         self.answered = False
 
     def reply(self, value: Any = None) -> None:
-        """Answer the client."""
+        """Send ``value`` to the client as the successful result of the request."""
         self._answer(True, pack(value))
 
     def fail(self, text: str) -> None:
-        """Tell the client that it was not done, and why."""
+        """Report to the client that the request was not carried out, with ``text`` as the reason."""
         self._answer(False, pack(str(text)))
 
     def _answer(self, ok: bool, data: bytes) -> None:
@@ -207,15 +222,16 @@ class Request:
 
 
 class Core:
-    """One start of one node. ``cls``: the user's class, loaded for it; ``steps``: those that it may take.
+    """The state machine of one incarnation of a protocol node: runs the user's callbacks and collects their actions.
 
-    ``saved``: what is on the node's disk; ``clock``: for ``me.now()``.
+    ``cls`` is the user's class, loaded separately for this incarnation, and ``steps`` limits how long a callback may
+    run. ``saved`` is the value on the node's disk, and ``clock`` implements ``me.now()``.
 
     Each event method returns the actions to perform now, in order.
     """
 
     saves_repeat: bool = True
-    """Whether a run that is repeated saves the same."""
+    """Whether a replay of the run saves the same bytes. This is false for external programs."""
 
     def __init__(
         self,
@@ -236,25 +252,27 @@ class Core:
         self.clock = clock
         self.saved = saved
         self.app: Any = None
-        """The user's object."""
+        """The instance of the user's protocol class."""
         self.failed = False
         self.me = Me(self)
         self._cls = cls
         self._steps = steps
         self.known = {name}
-        """Names that a message may go to without a search among the peers, which takes long if there are many."""
+        """Destinations known to be valid. This cache avoids a linear search of the peers, which is slow if there are
+        many.
+        """
         self.actions: list[Action] = []
-        """What the running callback has asked for."""
+        """The actions that the running callback has issued so far."""
         self.flood = ""
-        """Why the node may ask for nothing more."""
+        """The reason why the node may issue no more actions, or an empty string if it is not flooding."""
         self._waiting: deque[Action] = deque()
         self.is_writing = False
-        """Whether a save is on its way to the disk."""
+        """Whether a write of the saved value is in progress."""
 
     # events
 
     def start(self) -> list[Action]:
-        """The node begins: its object is made, then ``on_start``."""
+        """Create the user's object, call its ``on_start``, and return the resulting actions."""
         actions = self._run("__init__", self._make)
         function = getattr(self.app, "on_start", None)
         return actions if function is None else actions + self._run("on_start", function)
@@ -284,14 +302,15 @@ class Core:
         return self._run("on_request", ask)
 
     def written(self) -> list[Action]:
-        """The latest :class:`Write` is on the disk."""
+        """Handle the completion of the latest :class:`Write`, and return the actions that were waiting for it."""
         self.is_writing = False
         ready: list[Action] = []
         waiting = self._waiting
         while waiting and not isinstance(waiting[0], Write):
             ready.append(waiting.popleft())
         if waiting:
-            # What was saved meanwhile goes to the disk at once, as its last value; all up to there waits for it.
+            # Coalesce the saves made in the meantime into one write of the last value. The remaining actions wait for
+            # it.
             last = max(index for index, action in enumerate(waiting) if isinstance(action, Write))
             write = waiting[last]
             self._waiting = deque(action for action in waiting if not isinstance(action, Write))
@@ -300,28 +319,32 @@ class Core:
         return ready
 
     def held_back(self) -> list[Action]:
-        """What others will see as soon as the latest :class:`Write` is on the disk."""
+        """Return the actions that are held back until the latest :class:`Write` is on disk."""
         return list(self._waiting)
 
     def resume(self, restored: Callable[[Any], Any], writing: bool, waiting: Iterable[Action]) -> None:
-        """Go on from a copy instead of a start. ``restored``: makes the user's object of its class."""
+        """Resume from a checkpoint instead of calling :meth:`start`.
+
+        ``restored`` rebuilds the user's object, given its class. ``writing`` is true if a save was in progress, and
+        ``waiting`` holds the actions that were held back for it.
+        """
         self.app = restored(self._cls)
         self.is_writing = writing
         self._waiting.extend(waiting)
 
     def meet(self, peers: tuple[str, ...]) -> None:
-        """Nodes were added or removed."""
+        """Replace the list of peers after nodes were added or removed."""
         self.known.update(self.peers)
         self.peers = peers
 
     def refuse(self, why: str) -> None:
-        """The node floods its cluster: the next thing that it asks for ends it."""
+        """Mark the node as flooding its cluster, so that its next action raises :class:`Flood` and terminates it."""
         self.flood = why
 
-    # what ``me`` asks for
+    # operations behind ``me``
 
     def do(self, action: Action) -> None:
-        """Something that only this node sees."""
+        """Issue an action immediately, without waiting for a pending save. Raises :class:`Flood` above the limits."""
         if self.flood:
             raise Flood(self.flood)
         if len(self.actions) >= ACTIONS_MAX:
@@ -329,7 +352,7 @@ class Core:
         self.actions.append(action)
 
     def do_later(self, action: Action) -> None:
-        """Something that others see: not before what was saved is on the disk."""
+        """Issue an externally visible action, holding it back until any pending save is on disk."""
         if not self.is_writing:
             self.do(action)
         elif len(self._waiting) < WAITING_MAX:
@@ -338,11 +361,11 @@ class Core:
             raise Flood(f"{WAITING_MAX:,} messages wait for the disk")
 
     def note(self, text: str) -> None:
-        """The class has printed something."""
+        """Issue a :class:`Note` for text that the protocol printed."""
         self.do(Note(text))
 
     def look_up(self, to: str) -> None:
-        """Raises ``ValueError`` if there is no such node."""
+        """Check that ``to`` is a peer, and cache it as a valid destination. Raises ``ValueError`` if it is not."""
         if to not in self.peers:
             known = short(", ".join(self.peers), 1_000) or "none"
             raise ValueError(f"send to {to!r}: there is no such node; me.peers are {known}")
@@ -361,14 +384,14 @@ class Core:
     def _make(self) -> None:
         cls = self._cls
         if cls.__init__ is object.__init__:
-            # A class that has nothing to begin with is given its node all the same.
+            # A class without ``__init__`` still gets its ``me`` attribute.
             self.app = cls()
             self.app.me = self.me
         else:
             self.app = cls(self.me)
 
     def _run(self, name: str, call: Callable[..., object], *args: Any) -> list[Action]:
-        """Raises only a keyboard interrupt."""
+        """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`."""
         if self.failed:
             return []
         actions: list[Action] = []
@@ -383,13 +406,16 @@ class Core:
                 error = EndlessLoop(ENDLESS).with_traceback(error.__traceback__)
             self.failed = True
             if isinstance(error, MemoryError):
-                self.app = None  # the other nodes of this process need what it has taken
+                self.app = None  # free its memory for the other nodes in this process
             actions.append(Failed(name, error))
         return actions
 
 
 def _at(function: Any, error: Exception) -> Exception:
-    """The error, as if the first line of a function that has returned had raised it: reports show that line."""
+    """Return ``error`` with a traceback that points to the first line of ``function``.
+
+    The function has already returned, so error reports would otherwise have no line of user code to show.
+    """
     code = getattr(function, "__code__", None)
     if code is not None:
         raising = compile("\n" * (code.co_firstlineno - 1) + "raise error", code.co_filename, "exec")
@@ -401,11 +427,11 @@ def _at(function: Any, error: Exception) -> Exception:
 
 
 def label_of(message: Any) -> str:
-    """What a message is called: its ``type``, or that of the value."""
+    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or Python type."""
     if isinstance(message, dict):
         label = message.get("type")
         return short(label, LABEL_CHARACTERS) if label is not None else "message"
-    # A pair such as ("ask", 7) names itself, too.
+    # A sequence such as ("ask", 7) is labelled by its first item.
     if isinstance(message, list | tuple) and message and isinstance(message[0], str):
         return short(message[0], LABEL_CHARACTERS)
     return short(message, LABEL_CHARACTERS) if isinstance(message, str) else type(message).__name__

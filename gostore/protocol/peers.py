@@ -1,4 +1,4 @@
-"""The names of all other nodes, without a list of them for each node: ten thousand lists take 800 MB."""
+"""Memory-efficient ``me.peers`` for large clusters: a separate list for each of 10,000 nodes would take 800 MB."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from itertools import chain, islice
 from typing import Any, Final, cast, overload
 
 SHARED_FROM: Final = 1_000
-"""Nodes. Below, each has a tuple of its own, which takes at most 8 MB together."""
+"""The cluster size from which nodes share one tuple of names. Below it, separate tuples take at most 8 MB in total."""
 
 
 class OtherNodes(Sequence[str]):
-    """A tuple of all names but one, in their order; it equals that tuple, and can be added to others.
+    """A read-only view of all node names except ``own``. It compares and concatenates like the equivalent tuple.
 
-    ``places``: name -> its place in ``names``. All nodes share both.
+    ``places`` maps each name to its index in ``names``. All nodes share both objects.
     """
 
     __slots__ = ("_names", "_place", "_places")
@@ -61,8 +61,8 @@ class OtherNodes(Sequence[str]):
 
 
 def besides(names: tuple[str, ...], places: Mapping[str, int], own: str) -> tuple[str, ...]:
-    """All names but ``own``: a tuple, or what does for one."""
+    """Return all ``names`` except ``own``: a tuple, or an :class:`OtherNodes` view if the cluster is large."""
     if len(names) >= SHARED_FROM:
         return cast(tuple[str, ...], OtherNodes(names, places, own))
-    place = places[own]
-    return names[:place] + names[place + 1 :]
+    index = places[own]
+    return names[:index] + names[index + 1 :]

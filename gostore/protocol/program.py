@@ -1,7 +1,7 @@
-"""A protocol class, compiled once from its source and made anew for every start of a node.
+"""Compiles and validates a protocol class once, and loads a fresh copy of it for every start of a node.
 
-Each start gets a module of its own, so that nodes share neither globals nor class attributes, in one process as in
-five. What the module finds around it is in ``gostore.usercode.surroundings``.
+Each start gets a separate module, so nodes share neither globals nor class attributes, even within one process.
+:mod:`gostore.usercode.surroundings` defines the environment in which that module runs.
 """
 
 from __future__ import annotations
@@ -21,9 +21,10 @@ from gostore.usercode.surroundings import Outside
 
 
 class Start(TypedDict):
-    """What a start of a node depends on. ``note``: takes what is printed before there is a node.
+    """The keyword arguments of :meth:`Runnable.core`: the inputs with which one incarnation of a node starts.
 
-    Checks of labs have programs of their own, so these arguments stay as they are.
+    ``note`` receives text that is printed before the core exists. Lab checks implement :class:`Runnable` themselves, so
+    these arguments must stay stable.
     """
 
     life: int
@@ -34,7 +35,7 @@ class Start(TypedDict):
 
 
 class Runnable(Protocol):
-    """What a cluster can run on its nodes. ``source``: for error messages."""
+    """The interface of anything that a cluster can run on its nodes. ``source`` is used in error messages."""
 
     @property
     def name(self) -> str: ...
@@ -42,12 +43,15 @@ class Runnable(Protocol):
     def source(self) -> PolicySource: ...
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[Start]) -> Core:
-        """One start of one node. Raises anything."""
+        """Create the core for one incarnation of the node ``name``. User code may make this raise any exception."""
         ...
 
 
 class Program:
-    """A protocol class, ready to be started on any node. Raises :class:`PolicyError` that shows the line at fault."""
+    """A compiled protocol class that can be started on any node.
+
+    The constructor raises :class:`PolicyError`, which shows the faulty line.
+    """
 
     def __init__(self, source: PolicySource) -> None:
         self.source = source
@@ -55,10 +59,10 @@ class Program:
         self._code = Code(source)
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[Start]) -> Core:
-        """One start of one node; see :class:`Runnable`. Raises whatever the source raises."""
+        """Create the core for one incarnation of a node; see :class:`Runnable`. Exceptions of the source propagate."""
         life, rng, saved = start["life"], start["rng"], start["saved"]
         outside = Outside(rng, start["note"], start["clock"])
-        if life > 1:  # the program may have changed its modules since
+        if life > 1:  # the user may have edited the imported modules since the previous start
             self._code.modules.clear()
         core = Core(
             self.load(outside), outside.steps, name, peers, life=life, rng=rng, clock=outside.clock.wall_s, saved=saved
@@ -67,7 +71,10 @@ class Program:
         return core
 
     def load(self, outside: Outside) -> Any:
-        """A class of its own for one start of one node. Raises whatever the source raises."""
+        """Execute the source in the environment ``outside``, and return a fresh class for one incarnation of a node.
+
+        Exceptions raised by the source propagate.
+        """
         outside.steps.allow()
         outside.is_loading = True
         outside.modules.known = self._code.modules
@@ -77,7 +84,7 @@ class Program:
             outside.is_loading = False
 
     def check(self, clock: Callable[[], float] = float) -> None:
-        """Load it once and compare its callbacks with those there are. Raises :class:`PolicyError`."""
+        """Load the class once and validate the names and signatures of its callbacks. Raises :class:`PolicyError`."""
         import random
 
         try:
@@ -91,17 +98,17 @@ class Program:
                 f"{self.name}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
                 f"The callbacks are {', '.join(CALLBACKS)}"
             )
-        found = [name for name in CALLBACKS if callable(getattr(cls, name, None))]
-        if not found:
+        callbacks = [name for name in CALLBACKS if callable(getattr(cls, name, None))]
+        if not callbacks:
             raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
         if not _plain(cls):
             _check_arguments(self.name, "__init__", cls, 1, "me")
-        for name in found:
+        for name in callbacks:
             _check_callback(self.name, name, getattr(cls, name))
 
 
 def _plain(cls: Any) -> bool:
-    """Whether the class has no ``__init__`` of its own."""
+    """Return whether the class defines no ``__init__``, neither itself nor in a base class."""
     return bool(cls.__init__ is object.__init__)
 
 

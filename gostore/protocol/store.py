@@ -1,7 +1,7 @@
-"""The one value that a protocol keeps over crashes: ``me.save`` and ``me.saved``.
+"""Durable storage for the single value that a protocol persists across crashes (``me.save`` and ``me.saved``).
 
-A file of records, each the next value: length, checksum, data. A value is the saved one when it is complete; a crash in
-the middle of a save leaves the one before. When the file has grown, a new one takes its place.
+Each save appends a record to a file: length, checksum, data. The last complete record is the saved value, so a crash
+during a save leaves the previous value. When the file has grown too large, a new file replaces it.
 """
 
 from __future__ import annotations
@@ -22,11 +22,14 @@ _HEAD: Final = struct.Struct("<4sI")
 _RECORD: Final = struct.Struct("<II")
 
 FILE_SIZE_BYTES: Final = 256 * 1024
-"""Above this, and above eight times the value, the file is begun anew."""
+"""The file is rewritten once it is larger than both this size and eight times the value being saved."""
 
 
 async def begin_life(disk: Disk) -> int:
-    """Count one more start of the node; the number, from 1, is on the medium. Raises :class:`Corrupt`, ``OSError``."""
+    """Increment the node's incarnation number on disk, and return it once it is durable. The first number is 1.
+
+    Raises :class:`Corrupt` or ``OSError``.
+    """
     text = disk.read_bytes(LIFE) if disk.exists(LIFE) else b"0"
     if not text.isdigit():
         raise Corrupt(f"{LIFE}: expected a number, found {text[:40]!r}", file=LIFE)
@@ -36,7 +39,7 @@ async def begin_life(disk: Disk) -> int:
 
 
 async def _replace(disk: Disk, name: str, parts: list[bytes]) -> File:
-    """Put a new file in the place of another, whole or not at all; returns it open."""
+    """Atomically replace the file ``name`` with a new file that contains ``parts``, and return the open file."""
     new = f"{name}.next"
     if disk.exists(new):
         disk.remove(new)
@@ -48,7 +51,11 @@ async def _replace(disk: Disk, name: str, parts: list[bytes]) -> File:
 
 
 class SavedValue:
-    """Use :meth:`open` first. One :meth:`write` at a time. ``directory``: of the node's disk, its root by default."""
+    """The file that stores a protocol's saved value.
+
+    Call :meth:`open` first, and run only one :meth:`write` at a time. ``directory`` is a directory on the node's disk;
+    the default is its root.
+    """
 
     def __init__(self, disk: Disk, directory: str = "") -> None:
         self._disk = disk
@@ -57,7 +64,7 @@ class SavedValue:
         self._file: File | None = None
 
     def open(self) -> bytes | None:
-        """The value that was saved last. Raises :class:`Corrupt` and :class:`NotSupported`."""
+        """Return the value that was saved last, or None. Raises :class:`Corrupt` and :class:`NotSupported`."""
         if not self._disk.exists(self._name):
             return None
         data = self._disk.read_bytes(self._name)
@@ -70,15 +77,15 @@ class SavedValue:
                 "that wrote it, or remove the file",
                 file=self._name,
             )
-        found, end = _last(data)
+        value, end = _last(data)
         if end < len(data):
-            # What a crash left half written; it was never acknowledged. The next value begins a new file.
-            return found
+            # A crash left a torn record, which was never acknowledged. The next save starts a new file.
+            return value
         self._file = self._disk.open(self._name)
-        return found
+        return value
 
     async def write(self, data: bytes) -> None:
-        """Return when the value is on the medium. Raises ``OSError``; the node must then stop."""
+        """Save ``data`` and return once it is on stable storage. Raises ``OSError``, after which the node must stop."""
         record = _RECORD.pack(len(data), crc32(data))
         if self._file is None or self._file.size() > max(FILE_SIZE_BYTES, 8 * len(data)):
             await self._begin(record, data)
@@ -97,13 +104,13 @@ class SavedValue:
 
 
 def _last(data: bytes) -> tuple[bytes | None, int]:
-    """The last complete value, and where it ends."""
-    found, at = None, _HEAD.size
-    while at + _RECORD.size <= len(data):
-        size, check = _RECORD.unpack_from(data, at)
-        value = data[at + _RECORD.size : at + _RECORD.size + size]
-        # No value is empty: zeros, which a power cut may leave, are no record.
-        if not size or len(value) != size or crc32(value) != check:
+    """Return the value of the last complete record in ``data`` (or None), and the offset at which it ends."""
+    latest, offset = None, _HEAD.size
+    while offset + _RECORD.size <= len(data):
+        size, checksum = _RECORD.unpack_from(data, offset)
+        value = data[offset + _RECORD.size : offset + _RECORD.size + size]
+        # Values are never empty, so the zeros that a power failure may leave are not mistaken for a record.
+        if not size or len(value) != size or crc32(value) != checksum:
             break
-        found, at = value, at + _RECORD.size + size
-    return found, at
+        latest, offset = value, offset + _RECORD.size + size
+    return latest, offset

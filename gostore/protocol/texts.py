@@ -1,4 +1,4 @@
-"""What a message says, in a few words: ``["may I?", 3]`` is "may I? 3". For pictures and lists of events."""
+"""Short descriptions of messages for diagrams and event lists: ``["may I?", 3]`` is shown as "may I? 3"."""
 
 from __future__ import annotations
 
@@ -12,28 +12,31 @@ CHARACTERS: Final = 80
 LARGE_BYTES: Final = 500
 ATTRIBUTES_MAX: Final = 40
 PARTS_MAX: Final = 30
-"""Of each list and dictionary in a large message."""
+"""The number of items of each list and dictionary that are considered when a large message is described."""
 
 _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 
 
 def content_of(data: bytes) -> bytes:
-    """What the journal keeps of a packed message: all of a small one, the text of a large one."""
+    """Return the content that the journal stores for a serialized message: all of it if small, else a description."""
     return data if len(data) <= LARGE_BYTES else pack(text_of(unpack(data), large=True))
 
 
 def text_of_content(content: bytes | str) -> str:
-    """The text of what :func:`content_of` returned; from the file of a journal it comes as hexadecimal digits."""
+    """Return the description of a message, given the result of :func:`content_of`, or "" if it cannot be decoded.
+
+    ``content`` is a hexadecimal string when it was read from a journal file.
+    """
     try:
         return text_of(unpack(bytes.fromhex(content) if isinstance(content, str) else content))
-    except Exception:  # a file may hold anything
+    except Exception:  # a journal file may contain arbitrary data
         return ""
 
 
 def text_of(message: Any, *, large: bool = False) -> str:
-    """The message without quotes and outer brackets; of a dictionary with a ``type`` that comes first.
+    """Return a one-line description of a message, without quotes and outer brackets.
 
-    ``large``: look at its beginning only.
+    The ``type`` of a dictionary comes first. With ``large``, only the beginning of the message is examined.
     """
     if isinstance(message, str):
         return short(message, CHARACTERS)
@@ -43,7 +46,7 @@ def text_of(message: Any, *, large: bool = False) -> str:
     if typed and next(iter(message)) != "type":
         message = {"type": message["type"], **message}
     text = repr(message)
-    # repr() takes double quotes only for a text with an apostrophe in it.
+    # repr() uses double quotes only for a string that contains an apostrophe.
     text = text.replace("'", "") if '"' not in text else _QUOTED.sub(lambda quoted: quoted[1] or quoted[2] or "", text)
     if typed:
         text = text[7:-1].replace(", ", " ", 1)  # {type: ...}
@@ -65,7 +68,7 @@ def _beginning(value: Any) -> Any:
 
 
 def attributes_of(app: Any) -> list[list[str]]:
-    """What a user's object holds: names and short texts, in the order of their making."""
-    held: Mapping[str, Any] = getattr(app, "__dict__", {})
-    shown = [(name, value) for name, value in held.items() if type(value).__name__ != "Me"]
+    """Return the attributes of a user's object as pairs of name and shortened value, in order of creation."""
+    attributes: Mapping[str, Any] = getattr(app, "__dict__", {})
+    shown = [(name, value) for name, value in attributes.items() if type(value).__name__ != "Me"]
     return [[str(name), short(value)] for name, value in shown[:ATTRIBUTES_MAX]]

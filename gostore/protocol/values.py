@@ -1,7 +1,8 @@
-"""Plain values as they travel between nodes: what arrives equals what was sent, and is nobody else's object.
+"""Serialization of protocol messages: the receiver gets a value equal to the one sent, but never the same object.
 
-JSON types and bytes, and tuples, which stay tuples. Subclasses of these arrive as the plain value that they equal: an
-``IntEnum`` as an integer, a ``Counter`` as a dictionary. Anything else is an error at the line that sends it.
+The serializable ("plain") values are the JSON types, bytes, and tuples, which stay tuples. An instance of a subclass
+arrives as the equal plain value: an ``IntEnum`` as an integer, a ``Counter`` as a dictionary. Any other value raises an
+error at the line that sends it.
 """
 
 from __future__ import annotations
@@ -17,10 +18,10 @@ import msgpack
 from gostore.protocol.peers import OtherNodes
 
 VALUE_SIZE_BYTES_MAX: Final = 1024 * 1024
-"""Of one message, saved value, delivery or reply."""
+"""The maximum serialized size of one message, saved value, delivery or reply."""
 
 TUPLES_DEEP_MAX: Final = 100
-"""Tuples within tuples. Each takes 40 KB of the receiver's stack, and about 190 of them would crash it."""
+"""The maximum nesting depth of tuples. Each level takes 40 KB of the receiver's stack; about 190 would crash it."""
 
 _TUPLE: Final = 1
 _VALUE: Final = 2
@@ -29,24 +30,24 @@ _TUPLES: Final = (tuple, OtherNodes)
 
 _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
     (int, int.__int__),
-    (str, str.__str__),  # str() of an enum's member is its name
+    (str, str.__str__),  # str() of an enum member would return its name
     (float, float.__float__),
     ((bytes, bytearray), bytes),
 )
-"""Type -> makes the plain value that an object of a subclass equals."""
+"""Pairs of a base type and the function that converts an instance of a subclass to the equal plain value."""
 
 
 class _Refused(TypeError):
-    """Raised inside the packer; its message is complete."""
+    """Raised inside the packer for a value that cannot be serialized. Its message is ready to show to the user."""
 
 
 def pack(value: Any) -> bytes:
-    """Raises ``TypeError`` or ``ValueError`` that says what cannot travel, and what to do."""
+    """Serialize a plain value. Raises ``TypeError`` or ``ValueError`` that names the unsupported part and a remedy."""
     try:
         data: bytes = _packer.pack(value)
     except BaseException as error:
         for packer in _packers:
-            packer.reset()  # what was packed so far must not stand before the next value
+            packer.reset()  # discard partial output, which would otherwise precede the next value
         if isinstance(error, _Refused):
             raise TypeError(str(error)) from None
         if not isinstance(error, _UNFIT):
@@ -62,7 +63,10 @@ def unpack(data: bytes) -> Any:
 
 
 def unpack_foreign(data: bytes, depth: int = 0) -> Any:
-    """The same for data that others may have made. Raises ``ValueError`` for tuples that are nested too deeply."""
+    """Deserialize untrusted data that :func:`pack` may not have produced.
+
+    Raises ``ValueError`` if tuples are nested too deeply.
+    """
 
     def extension(code: int, inner: bytes) -> Any:
         if code != _TUPLE or depth > TUPLES_DEEP_MAX:
@@ -73,7 +77,7 @@ def unpack_foreign(data: bytes, depth: int = 0) -> Any:
 
 
 def enclosed(data: bytes) -> msgpack.ExtType:
-    """What :func:`pack` made, as one value within another message; :func:`disclosed` has the value again."""
+    """Wrap the output of :func:`pack` so that it can be embedded in another message. :func:`disclosed` decodes it."""
     return msgpack.ExtType(_VALUE, data)
 
 
@@ -82,13 +86,16 @@ def disclosed(value: msgpack.ExtType) -> Any:
 
 
 def _other(depth: int, value: Any) -> Any:
-    """What stands for a value that the packer does not know, within so many tuples."""
+    """Convert a value that msgpack does not support into one that it does, or raise :class:`_Refused`.
+
+    ``depth`` is the number of tuples that enclose the value.
+    """
     if isinstance(value, _TUPLES):
         if depth == TUPLES_DEEP_MAX:
             raise RecursionError
         if depth == len(_packers) - 1:
             _packers.append(_new_packer(depth + 1))
-        return msgpack.ExtType._make((_TUPLE, _packers[depth + 1].pack(list(value))))  # without its checks
+        return msgpack.ExtType._make((_TUPLE, _packers[depth + 1].pack(list(value))))  # _make skips validation
     if isinstance(value, dict):
         return dict(value)
     if isinstance(value, list):
@@ -100,14 +107,14 @@ def _other(depth: int, value: Any) -> Any:
                 raise _Refused(f"a {type(value).__name__} would arrive as {short(plain)}, which does not equal it")
             return plain
     if callable(getattr(value, "item", None)) and getattr(value, "shape", None) == ():
-        plain = value.item()  # a number of numpy
+        plain = value.item()  # a numpy scalar
         if type(plain) in (bool, int, float, str, bytes):
             return plain
     raise _Refused(f"a value of type {type(value).__name__} cannot be sent: {_instead(value)}")
 
 
 def _instead(value: Any) -> str:
-    """What to send."""
+    """Return advice on what to send instead of a value that cannot be serialized."""
     if isinstance(value, set | frozenset):
         return "a set has no order; send sorted(...)"
     if isinstance(value, complex):
@@ -131,9 +138,9 @@ def _new_packer(depth: int) -> msgpack.Packer:
 
 _UNFIT: Final = (TypeError, ValueError, OverflowError, RecursionError)
 _BUFFER_BYTES: Final = 4096
-"""At first; it grows with what is packed."""
+"""The initial size of a packer's buffer, which grows as needed."""
 _packers: Final = [_new_packer(0)]
-"""A packer cannot be used within itself, so there is one for each depth of tuples."""
+"""One msgpack packer for each nesting depth of tuples, because a packer is not reentrant."""
 _packer: Final = _packers[0]
 
 
@@ -154,10 +161,10 @@ def _why(error: BaseException) -> str:
 
 
 def short(value: Any, characters: int = 80) -> str:
-    """A value for people, on one line."""
+    """Format a value for display on one line of at most ``characters`` characters."""
     try:
         text = value if isinstance(value, str) else repr(value)
-    except Exception as error:  # a repr of the user's own
+    except Exception as error:  # a user-defined __repr__ may raise anything
         text = f"<{type(value).__name__}: repr raised {type(error).__name__}>"
     text = " ".join(text[: 4 * characters].split())
     return text if len(text) <= characters else text[: characters - 1] + "…"
