@@ -1,13 +1,14 @@
-"""Recordings: what the nodes of a protocol were given, so that a run can be repeated elsewhere. See ``docs/replay.md``.
+"""Records the inputs of a protocol's nodes so that the run can be replayed later. See ``docs/replay.md``.
 
 Theory of operation
 ===================
 
-What a protocol class does follows from the events that its core is given (``gostore.protocol.node``), the value on the
-node's disk, and what the class reads of clocks and random generators. Each node notes these (``noted``) in files of its
-own that outlive its process (``notes``). The testbed adds what only it knows: the requests of clients, the faults, and
-which nodes were alive at the end. That is a :class:`~gostore.recordings.recording.Recording`, and one file.
+The behaviour of a protocol class is determined by the events that its core receives (:mod:`gostore.protocol.node`), the
+value on the node's disk, and the values that it reads from clocks and random generators. Each node records these inputs
+(:mod:`gostore.recordings.noted`) in an input log, whose files outlive its process (:mod:`gostore.recordings.notes`).
+The testbed adds the information that only it has: the client requests, the faults, and which nodes were alive at the
+end. The result is a :class:`~gostore.recordings.recording.Recording`, which is saved as one file.
 
-Each node notes the content of what it receives, too. So its notes are enough to repeat it, whatever is known of the
-others.
+Each node also logs the content of the messages that it receives. Its own log is therefore enough to replay it, even if
+the logs of other nodes are missing.
 """

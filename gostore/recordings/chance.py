@@ -1,4 +1,4 @@
-"""The state of a random generator as bytes."""
+"""Serializes and restores the state of a random generator."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ import struct
 from typing import Any, Final
 
 _VERSION: Final = 3
-"""Of Python's Mersenne Twister."""
+"""The version number of the state format of Python's Mersenne Twister."""
 _WORDS: Final = struct.Struct("<625I")
 
 
 def packed_state(rng: Any) -> bytes | None:
-    """The state of Python's own generator; None for another one."""
+    """Return the state of a ``random.Random`` generator as bytes, or None for any other kind of generator."""
     if not isinstance(rng, random.Random) or isinstance(rng, random.SystemRandom):
         return None
     version, words, gauss = rng.getstate()
@@ -22,11 +22,11 @@ def packed_state(rng: Any) -> bytes | None:
 
 
 def restored_state(state: bytes) -> random.Random:
-    """The generator that :func:`packed_state` was given. Raises ``ValueError``."""
+    """Return a generator with the state that :func:`packed_state` serialized. Raises ``ValueError`` for bad data."""
     gauss = struct.unpack("<d", state[_WORDS.size :])[0] if len(state) > _WORDS.size else None
-    found = random.Random(0)
+    rng = random.Random(0)
     try:
-        found.setstate((_VERSION, _WORDS.unpack(state[: _WORDS.size]), gauss))
+        rng.setstate((_VERSION, _WORDS.unpack(state[: _WORDS.size]), gauss))
     except struct.error as error:
         raise ValueError(str(error)) from None
-    return found
+    return rng

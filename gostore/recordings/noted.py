@@ -1,20 +1,20 @@
-"""Notes what the core of a protocol node is given, entry by entry.
+"""Records every input of a protocol node's core as an entry in the node's input log.
 
 =========== =======================================================================================================
-``BEGUN``   time, life, peers, saved value, state of the random generator, facts about the process
+``BEGUN``   time, incarnation, peers, saved value, state of the random generator, facts about the process
 ``MESSAGE`` time, sender, number, value
 ``TIMER``   time, name
 ``REQUEST`` time, number, operation in the client's history, kind, arguments
-``SAVED``   time: the latest save is on the disk
+``SAVED``   time: the latest save is on disk
 ``MET``     time, peers: nodes were added or removed
-``REFUSED`` time, why: the node floods its cluster
-``COPY``    as ``BEGUN``, then the state of the node: see :meth:`Noted.copy`
-``ENDED``   time, why: no more is noted
-``DID``     a number that sums up what the callback has asked for, and what it has read of clocks and the like
+``REFUSED`` time, reason: the node is flooding its cluster
+``COPY``    a checkpoint: the fields of ``BEGUN``, then the state of the node; see :meth:`Noted._copy`
+``ENDED``   time, reason: recording has stopped
+``DID``     a checksum of the callback's actions, and the values that it read from clocks and similar sources
 =========== =======================================================================================================
 
-``DID`` belongs to the entry before it, and is left out where there is nothing to tell. Times are those of the machine's
-steady clock, in seconds since the cluster's start.
+``DID`` belongs to the preceding entry, and is omitted if the callback had no actions and read nothing. Times come from
+the machine's monotonic clock, in seconds since the cluster's start.
 """
 
 from __future__ import annotations
@@ -52,17 +52,18 @@ COPY: Final = 8
 ENDED: Final = 9
 
 EVENTS: Final = ("start", "message", "timer", "request", "written", "meet", "refuse")
-"""The methods of a core that are noted. What a check runs in place of a class may lack some of them."""
+"""The methods of a core whose calls are recorded. A stand-in that a check runs instead of a class may lack some."""
 
 READS_MAX: Final = 10_000
-"""Of one callback. A loop that looks at the clock until it is late makes millions of them."""
+"""The maximum number of clock reads recorded for one callback. A busy-wait loop can make millions."""
 
 
 class Noted:
-    """A protocol whose nodes note what they are given. ``now``: seconds since the cluster's start.
+    """Wraps a protocol so that its node records every input in ``notes``.
 
-    ``number``: of the message that comes next; ``asked``: operation and packed arguments of the next request. The core
-    is not told these.
+    ``now`` returns the seconds since the cluster's start. The core's methods do not receive everything that is
+    recorded, so the caller sets two attributes beforehand: ``number``, the number of the next message, and ``asked``,
+    the operation number and serialized arguments of the next request.
     """
 
     def __init__(self, program: Runnable, notes: Notes | Remembered, now: Callable[[], float]) -> None:
@@ -70,7 +71,7 @@ class Noted:
         self._notes = notes
         self._now = now
         self.driver: Driver | None = None
-        """What runs the node; a copy of its state needs it."""
+        """The driver that runs the node. A checkpoint needs it for the timers and the unanswered requests."""
         self._facts: dict[str, Any] = {}
         self.number = 0
         self.asked: tuple[int, bytes] = (-1, b"")
@@ -94,7 +95,7 @@ class Noted:
         saved: bytes | None,
         note: Callable[[str], None],
     ) -> Core:
-        """See :class:`~gostore.protocol.program.Runnable`."""
+        """Create the wrapped protocol's core and start recording; see :class:`~gostore.protocol.program.Runnable`."""
         notes = self._notes
         begin = functools.partial(self._program.core, name, peers, life=life, rng=rng, saved=saved, note=note)
         if not notes.active:
@@ -115,11 +116,12 @@ class Noted:
         return core
 
     def _copy(self, core: Core, around: Surroundings, following: tuple[Any, ...]) -> tuple[Any, ...] | str:
-        """An entry from which the node can go on; or why there is none.
+        """Return a checkpoint entry from which the node can resume, or a string that explains why none can be made.
 
-        After what ``BEGUN`` has: the object, whether a save is under way and what waits for it, the timers with the
-        seconds that are left, how many messages were sent, and the open requests. The driver has already taken away the
-        timer that expires now, and has added the request that comes now.
+        After the fields of ``BEGUN``, the entry holds the user's object, whether a save is in progress, the actions
+        held back for it, the timers with their remaining seconds, the count of sent messages, and the unanswered
+        requests. The checkpoint precedes the event ``following``, but the driver has already removed that event's timer
+        or added its request, so this is undone here.
         """
         driver = self.driver
         if driver is None or not core.saves_repeat:
@@ -141,7 +143,10 @@ class Noted:
         )  # fmt: skip
 
     def _follow(self, core: Core, reads: list[Any]) -> None:
-        """Let the core's events be noted. In its own attributes: it does all else as fast as without."""
+        """Wrap the core's event methods so that each call is recorded.
+
+        The wrappers are instance attributes, so the rest of the core runs at full speed.
+        """
         event, add, now, started = self._notes.event, self._notes.add, self._now, core.start
         message, timer, request, written, meet, refuse = (
             core.message, core.timer, core.request, core.written, core.meet, core.refuse,
@@ -187,15 +192,15 @@ class Noted:
                 self._notes.copy = lambda following: self._copy(core, around, following)
             return actions
 
-        own = dict(
+        wrappers = dict(
             zip(EVENTS, (on_start, on_message, on_timer, on_request, on_written, on_meet, on_refuse), strict=True)
         )
-        # Not by its dictionary: Python finds the attributes of an object more slowly once that was looked at.
-        for name, function in own.items():
+        # Avoid ``__dict__``: attribute lookups on an object become slower once its dictionary has been accessed.
+        for name, function in wrappers.items():
             setattr(core, name, function)
 
         def unfollow() -> None:
-            for name in own:
+            for name in wrappers:
                 delattr(core, name)
 
         self._notes.stopped = unfollow
@@ -204,21 +209,22 @@ class Noted:
 
 
 def summed(actions: Iterable[Action], core: Core) -> int:
-    """Equal for equal actions: to whom what is sent, what is answered, delivered and saved, and how much there is.
+    """Return a checksum of a callback's actions, with which a replay detects that it has diverged.
 
-    What is printed does not count, so that a class may say more when it is repeated. Neither does what a program saves,
-    which has a directory of its own each time.
+    It covers the messages and their destinations, replies, deliveries, saved values and the number of actions. Printed
+    text is excluded, so that a class may print more during a replay. So is the value that an external program saves,
+    because the program gets a different directory in each run.
     """
-    check = 0
+    checksum = 0
     for action in actions:
-        if type(action) is Send:  # the most frequent, and then timers
-            check = crc32(action[2], _sum_of_name(action[0]) ^ check)
+        if type(action) is Send:  # fast paths for the most frequent actions: sends, then timers
+            checksum = crc32(action[2], _sum_of_name(action[0]) ^ checksum)
         elif type(action) is SetTimer:
-            check = check + 1 & 0xFFFFFFFF
+            checksum = checksum + 1 & 0xFFFFFFFF
         elif type(action) is not Note:
             counts = type(action) is not Write or core.saves_repeat
-            check = crc32(getattr(action, "data", b"") if counts else b"", check + 1 & 0xFFFFFFFF)
-    return check
+            checksum = crc32(getattr(action, "data", b"") if counts else b"", checksum + 1 & 0xFFFFFFFF)
+    return checksum
 
 
 @functools.lru_cache(maxsize=10_000)
@@ -227,7 +233,7 @@ def _sum_of_name(name: str) -> int:
 
 
 def key_of_timer(name: Hashable) -> str | bytes:
-    """What stands for a timer's name in notes."""
+    """Encode a timer's name for the input log. A name that cannot be serialized is represented by its ``repr``."""
     if type(name) is str:
         return name
     try:
@@ -237,13 +243,13 @@ def key_of_timer(name: Hashable) -> str | bytes:
 
 
 def timer_of(key: str | bytes) -> Hashable:
-    """The name of a timer; of one that is no plain value its text."""
-    found: Hashable = unpack_foreign(key) if isinstance(key, bytes) else key.removeprefix("\0")
-    return found
+    """Decode a timer name that :func:`key_of_timer` encoded. A name that was not serializable yields its ``repr``."""
+    name: Hashable = unpack_foreign(key) if isinstance(key, bytes) else key.removeprefix("\0")
+    return name
 
 
 def _read_through(clocks: Clock, reads: list[Any], notes: Notes | Remembered) -> Clock:
-    """The same clocks. What the class reads of them is added to ``reads``."""
+    """Return a wrapper of ``clocks`` that appends every value that the protocol reads to ``reads``."""
 
     def read(function: Callable[[], Any]) -> Any:
         value = function()

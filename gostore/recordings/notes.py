@@ -1,10 +1,11 @@
-"""The notes of one start of a node: a row of entries in files that stay when the process is killed.
+"""The input log ("notes") of one incarnation of a node: a sequence of entries in files that survive a killed process.
 
-The files are mapped into memory, so that an entry costs no system call, and the kernel keeps what was written. A head
-says how much of a file is valid. An entry is a msgpack array; :mod:`gostore.recordings.noted` says what is in it.
+The files are memory-mapped, so appending an entry needs no system call, and the kernel keeps the data if the process
+dies. A header gives the size of the valid part of a file. Each entry is a msgpack array;
+:mod:`gostore.recordings.noted` defines its fields.
 
-The notes of a node are bounded. When a file is full, the next one begins with a copy of the node's state, from which
-the run can be repeated, and the oldest file goes when all together are too large.
+A node's log is bounded. When a file is full, the next one starts with a checkpoint of the node's state, from which the
+run can be replayed. The oldest files are deleted when the total size exceeds the limit.
 """
 
 from __future__ import annotations
@@ -22,29 +23,30 @@ import msgpack
 from gostore.core.errors import Corrupt
 
 FOLDER: Final = ".notes"
-"""Beside the directories of the nodes; no node is called so."""
+"""The folder of the input logs, next to the nodes' directories. No node can have this name."""
 
 MAGIC: Final = b"GSNOTES\0"
 VERSION: Final = 1
 _HEAD: Final = struct.Struct("<8sQQ")
-"""Magic, version, and the size of the valid part, head included."""
+"""The file header: magic bytes, format version, and the size of the valid part including the header."""
 _SIZE_AT: Final = 16
 
 FIRST_BYTES: Final = 256 * 1024
-"""Taken at first; doubled whenever it is not enough."""
+"""The initial size of a log file. The size is doubled whenever more space is needed."""
 FILE_BYTES: Final = 7_500_000
-"""The next event begins another file."""
+"""Once a log file is larger than this, the next event starts a new file."""
 NODE_BYTES_MAX: Final = 32 * 1024 * 1024
-"""Of all files of a node, besides the one that is being written."""
+"""The maximum total size of a node's log files, not counting the file that is being written."""
 
 _put_size: Final = struct.Struct("<Q").pack_into
 
 
 class Notes:
-    """Writes into ``folder``, which belongs to this node. ``life``: which start of the node it is.
+    """Writes the input log of one incarnation (``life``) of a node to memory-mapped files in the node's ``folder``.
 
-    ``copy``: the entry with which the next file begins, given the one that follows it; a text if the state cannot be
-    copied. Then the notes go on to their limit, and end there with an entry that says so (``ended``).
+    The hook ``copy`` receives the next event and returns the checkpoint entry with which a new file starts, or a string
+    with the reason if the state cannot be copied. In that case the current file grows up to the size limit and ends
+    with the entry that the hook ``ended`` returns.
     """
 
     def __init__(self, folder: Path, life: int) -> None:
@@ -59,11 +61,11 @@ class Notes:
         self.copy: Callable[[tuple[Any, ...]], tuple[Any, ...] | str] = lambda following: ""
         self.ended: Callable[[str], tuple[Any, ...]] = lambda why: (why,)
         self.stopped: Callable[[], None] = lambda: None
-        """Called once no more is noted."""
+        """A hook that is called when recording stops."""
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._begin()
-        except OSError:  # the disk is full, say: the node goes on without notes
+        except OSError:  # for example, the disk is full: the node continues without recording
             self._stop()
 
     @property
@@ -71,7 +73,7 @@ class Notes:
         return self._memory is not None
 
     def add(self, entry: tuple[Any, ...] | list[Any]) -> None:
-        """An entry that belongs to the one before."""
+        """Append an entry to the current file, so that it stays with the preceding entry."""
         if self._memory is None:
             return
         data = self._pack(entry)
@@ -84,7 +86,7 @@ class Notes:
         _put_size(self._memory, _SIZE_AT, end)
 
     def event(self, entry: tuple[Any, ...]) -> None:
-        """Something happens to the node, which is between two callbacks."""
+        """Append the entry of a new event, starting a new file first if needed. Call this only between callbacks."""
         if self._at > self._turn_at:
             self._turn(entry)
         self.add(entry)
@@ -102,7 +104,7 @@ class Notes:
             os.close(self._file)
             self._begin()
             self._prune()
-        except OSError:  # the disk is full, say: the node goes on without notes
+        except OSError:  # for example, the disk is full: the node continues without recording
             self._stop()
             return
         self.add(copy)
@@ -116,7 +118,7 @@ class Notes:
         self._at = _HEAD.size
 
     def _map(self, size: int) -> None:
-        # Reserved first: writing into a hole of a full disk would end the process.
+        # Allocate the space first: writing to a hole in a mapped file on a full disk would kill the process.
         if hasattr(os, "posix_fallocate"):
             os.posix_fallocate(self._file, 0, size)
         else:
@@ -138,7 +140,7 @@ class Notes:
         return True
 
     def _prune(self) -> None:
-        """Remove the oldest files, also those of earlier starts."""
+        """Delete the oldest log files, including those of earlier incarnations, until the rest fit the size limit."""
         files = sorted(os.scandir(self._folder), key=lambda file: file.name)[:-1]
         total = sum(file.stat().st_size for file in files)
         for file in files:
@@ -152,7 +154,7 @@ class Notes:
         self.stopped()
 
     def close(self) -> None:
-        """What was noted stays."""
+        """Stop recording and close the current file. The log stays on disk."""
         if self._memory is not None:
             self._memory.close()
             os.close(self._file)
@@ -160,7 +162,7 @@ class Notes:
 
 
 class NodeFile(NamedTuple):
-    """One file of notes. ``data``: its entries, or the whole file, mapped into memory."""
+    """One file of a node's input log. ``data`` holds either the serialized entries or the whole memory-mapped file."""
 
     node: str
     life: int
@@ -168,7 +170,7 @@ class NodeFile(NamedTuple):
     data: Any
 
     def packed(self) -> bytes:
-        """The entries. One that is being written is left out."""
+        """Return the file's serialized entries, omitting an entry that is still being written."""
         memory = self.data
         if isinstance(memory, bytes):
             return memory
@@ -177,8 +179,11 @@ class NodeFile(NamedTuple):
 
 
 def notes_in(root: Path) -> list[NodeFile]:
-    """What all nodes of a cluster have noted so far. It stays readable when the cluster removes its directory."""
-    found = []
+    """Return the input log files of all nodes of the cluster in ``root``.
+
+    The files are memory-mapped, so they stay readable after the cluster removes its directory.
+    """
+    files = []
     folder = root / FOLDER
     for node in sorted(folder.iterdir()) if folder.is_dir() else ():
         for path in sorted(node.iterdir()):
@@ -187,18 +192,18 @@ def notes_in(root: Path) -> list[NodeFile]:
                 with open(path, "rb") as file:
                     memory = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
             except (OSError, ValueError):
-                continue  # it was removed just now, or nothing is in it yet
-            found.append(NodeFile(node.name, int(life), int(number), memory))
-    return found
+                continue  # the file was just removed, or is still empty
+            files.append(NodeFile(node.name, int(life), int(number), memory))
+    return files
 
 
 def forget_notes(root: Path) -> None:
-    """Remove those of an earlier cluster in the same directory."""
+    """Delete the input logs that an earlier cluster left in ``root``."""
     shutil.rmtree(root / FOLDER, ignore_errors=True)
 
 
 def entries_in(data: bytes) -> Iterator[list[Any]]:
-    """Raises :class:`Corrupt`."""
+    """Yield the entries that are serialized in ``data``. Raises :class:`Corrupt` if the data is damaged."""
     unpacker = msgpack.Unpacker(raw=False, strict_map_key=False, max_buffer_size=0)
     unpacker.feed(data)
     try:

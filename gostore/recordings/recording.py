@@ -1,8 +1,9 @@
-"""A recording: the notes of all nodes, and what the testbed knows of the run, as one value and as one file.
+"""The recording of a run, and its file format: the input logs of all nodes, plus the testbed's data about the run.
 
-File format, version 1: sealed records (:mod:`gostore.core.sealed`). The header has the facts; values in it are packed
-as messages of a protocol are (:mod:`gostore.protocol.values`). Then come ``["notes", node, life, number, data]`` in
-the order of the notes' files, compressed, and ``["end", records, digest]``. Nothing in a file is code that is run.
+File format, version 1: checksummed records (:mod:`gostore.core.sealed`). The header holds the metadata; values in it
+are serialized like protocol messages (:mod:`gostore.protocol.values`). It is followed by one compressed
+``["notes", node, life, number, data]`` record for each log file, in order, and by ``["end", records, digest]``. Nothing
+in a file is ever executed as code.
 """
 
 from __future__ import annotations
@@ -27,13 +28,14 @@ FORMAT_VERSION: Final = 1
 SUFFIX: Final = ".gsrec"
 
 NOTES_BYTES_MAX: Final = 256 * 1024 * 1024
-"""Of one file of notes, unpacked. More is damage."""
+"""The maximum decompressed size of one input log file. A larger one is treated as corrupt."""
 
 
 class RecordedStep(NamedTuple):
-    """Something that a node was given. ``what``: the rest of its entry; ``did``: what came of it, if anything.
+    """One recorded input of a node, such as a message, a timer expiry or a client request.
 
-    ``kind``: as in :mod:`gostore.recordings.noted`.
+    ``kind`` is an entry kind from :mod:`gostore.recordings.noted`, and ``what`` holds the entry's remaining fields.
+    ``did`` holds the checksum of the resulting actions and the values read from clocks, if there were any.
     """
 
     time_s: float
@@ -67,7 +69,7 @@ class RecordedStep(NamedTuple):
 
 
 class Asked(NamedTuple):
-    """A request of a client, as its history has it. ``args``, ``result``: packed."""
+    """A client request and its outcome, as recorded in the client history. ``args`` and ``result`` are serialized."""
 
     process: str
     node: str
@@ -83,7 +85,7 @@ class Asked(NamedTuple):
 
 
 class Happened(NamedTuple):
-    """An event of the journal that is no consequence of what nodes were given: a fault, a lost or altered message."""
+    """A journal event that a replay cannot derive from the nodes' inputs: a fault, or a lost or altered message."""
 
     time_s: float
     node: str
@@ -93,11 +95,12 @@ class Happened(NamedTuple):
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Recording:
-    """What the nodes of a cluster were given. ``cluster.recording()`` and :meth:`load` make it.
+    """The recorded inputs of all nodes in one run. Get one from ``cluster.recording()`` or :meth:`load`.
 
-    ``nodes``: the names of all nodes. ``sources``: node -> name and text of its class. ``missing``: node -> why there
-    are no notes of it, or not all. ``ended``: node -> how it had ended. ``attributes``: of the nodes at the end.
-    ``until_s``: when the recording was taken, in seconds since the cluster's start.
+    ``nodes`` lists all node names. ``sources`` maps each node to the name and source code of its class. ``missing``
+    maps a node to the reason why its input log is absent or incomplete, and ``ended`` maps a terminated node to how it
+    ended. ``attributes`` holds the nodes' final attributes. ``until_s`` is the time at which the recording was taken,
+    in seconds since the cluster's start.
     """
 
     protocol: str
@@ -114,17 +117,17 @@ class Recording:
     notes: tuple[NodeFile, ...] = ()
 
     def steps(self) -> list[RecordedStep]:
-        """What all nodes were given, in an order in which nothing comes before its cause."""
+        """Return the inputs of all nodes, merged in an order that respects causality."""
         files: dict[str, list[NodeFile]] = {}
         for file in self.notes:
             files.setdefault(file.node, []).append(file)
-        rows = (self._steps_of(node, files[node]) for node in files)
-        return list(heapq.merge(*rows, key=lambda step: step.time_s))
+        per_node = (self._steps_of(node, files[node]) for node in files)
+        return list(heapq.merge(*per_node, key=lambda step: step.time_s))
 
     def _steps_of(self, node: str, files: Iterable[NodeFile]) -> Iterator[RecordedStep]:
         latest: RecordedStep | None = None
         following = 0, 0
-        """Life and number of the file that goes on where the last one ended."""
+        """The incarnation and number of the file that would directly continue the previous one."""
         for file in files:
             for kind, *what in entries_in(file.packed()):
                 if kind == COPY and (file.life, file.number) == following:
@@ -135,17 +138,17 @@ class Recording:
                     continue
                 if latest is not None:
                     yield latest
-                if what[0] > self.until_s:  # other nodes had not got so far when their notes were read
+                if what[0] > self.until_s:  # the logs of other nodes were read before they reached this time
                     return
                 latest = RecordedStep(what[0], node, kind, tuple(what[1:]), (0, []))
             following = file.life, file.number + 1
         if latest is not None:
             yield latest
 
-    # as a file
+    # saving and loading
 
     def save(self, path: str | os.PathLike[str]) -> Path:
-        """Write it to a file, which :func:`gostore.replay` opens. Raises :class:`ConfigError`."""
+        """Write the recording to a file that :func:`gostore.replay` can open. Raises :class:`ConfigError`."""
         path = Path(path)
         draft = path.with_name(f"{path.name}.new")
         try:
@@ -160,7 +163,11 @@ class Recording:
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> Self:
-        """Read a file. Raises :class:`ConfigError`, ``Corrupt``, and ``NotSupported`` for a newer one."""
+        """Read a recording from a file.
+
+        Raises :class:`ConfigError` if the file cannot be read, ``Corrupt`` if it is damaged, and ``NotSupported`` if it
+        has a newer format.
+        """
         try:
             with open(path, "rb") as file:
                 reader = RecordingReader(file, str(path))
@@ -181,7 +188,7 @@ class Recording:
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise Corrupt(f"{name} is not a complete recording: its header lacks something ({error!r})") from None
 
-    # for people
+    # display
 
     def __repr__(self) -> str:
         size = sum(len(file.packed()) for file in self.notes)
@@ -193,6 +200,8 @@ class Recording:
 
 
 class RecordingWriter(SealedWriter):
+    """Writes the input logs of a recording to a file as compressed, checksummed records."""
+
     magic, version = MAGIC, FORMAT_VERSION
 
     def write(self, notes: Iterable[NodeFile]) -> None:
@@ -202,6 +211,8 @@ class RecordingWriter(SealedWriter):
 
 
 class RecordingReader(SealedReader):
+    """Reads and verifies a recording file: its header, then the input logs."""
+
     magic, version, kind = MAGIC, FORMAT_VERSION, "recording"
     other_version = "open it with the release that made it, or with a later one"
     damaged = "Copy it again, or save the recording once more"
@@ -216,21 +227,21 @@ class RecordingReader(SealedReader):
                     self._check_end(end, [digest])
                     return
                 case record:
-                    raise self._wrong(f"a record of kind {record[0]!r:.20} where none can be")
+                    raise self._wrong(f"a record of kind {record[0]!r:.20} at an invalid position")
 
     def _unpacked(self, data: bytes) -> bytes:
         unpacker = zlib.decompressobj()
         try:
-            found = unpacker.decompress(data, NOTES_BYTES_MAX)
+            entries = unpacker.decompress(data, NOTES_BYTES_MAX)
         except zlib.error as error:
             raise self._wrong(str(error)) from None
         if not unpacker.eof:
-            raise self._wrong("some notes are larger than they can be")
-        return found
+            raise self._wrong("an input log is truncated or exceeds the size limit")
+        return entries
 
 
 def opened_recording(recording: Recording | str | os.PathLike[str]) -> Recording:
-    """A recording, or the one in a file."""
+    """Return ``recording`` itself if it is a :class:`Recording`; if it is a path, load the recording from it."""
     if isinstance(recording, Recording):
         return recording
     if not isinstance(recording, str | os.PathLike):

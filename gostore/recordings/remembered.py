@@ -1,4 +1,4 @@
-"""Notes of a simulated node, in memory."""
+"""The in-memory input log of a simulated node."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from gostore.recordings.noted import BEGUN, DID, ENDED, MESSAGE, MET, REFUSED, R
 from gostore.recordings.notes import NodeFile
 
 _LENGTHS: Final = {BEGUN: 7, MESSAGE: 5, TIMER: 3, REQUEST: 6, SAVED: 2, MET: 3, REFUSED: 3, DID: 3, ENDED: 3}
-"""Kind of an entry -> how many values it has, the kind included."""
+"""Maps each kind of entry to its number of fields, including the kind itself."""
 
 
 class Remembered:
-    """What :class:`~gostore.recordings.notes.Notes` are for a node with a disk. ``active``: whether to take any.
+    """An in-memory input log for a simulated node, used in place of :class:`~gostore.recordings.notes.Notes`.
 
-    All entries share one flat list. An object for each entry would be slow, as Python's garbage collector would look at
-    every one of them, and a simulation adds one or two for each callback.
+    ``active`` enables recording. All entries share one flat list. One object per entry would be slow, because Python's
+    garbage collector would scan them all, and a simulation adds one or two entries for each callback.
     """
 
     def __init__(self, life: int, *, active: bool = True) -> None:
@@ -27,12 +27,13 @@ class Remembered:
         self.active = active
         self._values: list[Any] = []
         self.add = self.event = self._values.extend
-        """An entry that belongs to the one before, and one for something that happens to the node."""
+        """Both functions append an entry. They differ only in the file-based log, where an event may start a new file.
+        """
         self.stopped: Callable[[], None] = lambda: None
-        """Called once no more is noted."""
+        """A hook that is called when recording stops."""
 
     def stop(self) -> None:
-        """Forget the notes, and take no more."""
+        """Discard the log and stop recording."""
         if self.active:
             self.active = False
             self._values.clear()

@@ -1,8 +1,9 @@
-"""Copies of what a node's class holds, as plain values: for recordings that begin in the middle of a run.
+"""Checkpoints of a protocol object's state as serializable values, for recordings that start in the middle of a run.
 
-A copy is a list of rows, one for each object that is no number or text: its kind, and what is in it. ``[7]`` stands for
-the object of row 7, so that two names for one list stay two names for one list. A copy holds no code. Reading it makes
-only containers, and objects of the classes that the reader's own program defines.
+A checkpoint is a table with one row for each object that is not a scalar: the object's kind and its contents. ``[7]``
+refers to the object in row 7, which preserves aliasing: two references to one list are restored as two references to
+one list. A checkpoint contains no code. Reading it creates only containers, and instances of classes that the reader's
+own program defines.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from gostore.protocol.node import Core, Me, Request
 from gostore.recordings.chance import packed_state, restored_state
 
 VALUES_MAX: Final = 100_000
-"""More take so long to copy that the node's timers would be late."""
+"""The maximum number of values in a checkpoint. Copying more would take so long that the node's timers fire late."""
 
 _ATOMS: Final = (bool, float, str, bytes, type(None))
 _INTS: Final = range(-(1 << 63), 1 << 63)
@@ -32,11 +33,11 @@ _CODE: Final = (type, types.FunctionType, types.BuiltinFunctionType, types.Modul
 
 
 class Uncopyable(Exception):
-    """Says what cannot be copied."""
+    """Raised when a node's state cannot be checkpointed. The message names the offending value."""
 
 
 class Surroundings:
-    """The global variables of a class's module, and the attributes of its classes, as they are when a node starts."""
+    """Tracks the global variables and class attributes of a protocol's module, relative to their values at start."""
 
     def __init__(self, cls: type) -> None:
         functions = [
@@ -66,18 +67,18 @@ class Surroundings:
                     yield (owner, name), value
 
     def changed(self, packer: _Packer) -> list[list[Any]]:
-        """The variables that may have changed since the start: owner, name and value."""
-        found = []
+        """Return ``[owner, name, encoded value]`` for each variable that may have changed since the node started."""
+        variables = []
         for (owner, name), value in self._variables():
             same = value is self._first.get((owner, name), packer)
             if same and isinstance(value, (*_ATOMS, int, tuple, frozenset)):
                 continue
             try:
-                found.append([owner, name, packer.of(value)])
+                variables.append([owner, name, packer.of(value)])
             except Uncopyable:
-                if not same:  # else it is of a library
+                if not same:  # an object that was there from the start belongs to a library, and is skipped
                     raise
-        return found
+        return variables
 
     def restore(self, owner: str, name: str, value: Any) -> None:
         if owner == "":
@@ -87,11 +88,11 @@ class Surroundings:
 
 
 def packed_app(core: Core, surroundings: Surroundings) -> list[Any]:
-    """What a node's class holds, and the variables around it. Raises :class:`Uncopyable`."""
+    """Return a checkpoint of the user's object and its module's changed variables. Raises :class:`Uncopyable`."""
     packer = _Packer(core, surroundings)
     try:
-        held = vars(core.app)
-        for name, value in held.items():
+        attributes = vars(core.app)
+        for name, value in attributes.items():
             try:
                 packer.of(value)
             except Uncopyable as error:
@@ -107,9 +108,9 @@ class _Packer:
         self._core = core
         self._classes = surroundings.classes
         self._names = surroundings.names
-        self._places: dict[int, int] = {}
-        self._kept: list[Any] = []
-        """So that no other object gets the identity of one that was seen."""
+        self._indexes: dict[int, int] = {}
+        self._visited: list[Any] = []
+        """References to all visited objects, which keep them alive so that their ``id`` is not reused."""
         self._values = 0
 
     def of(self, value: Any) -> Any:
@@ -118,13 +119,13 @@ class _Packer:
             raise Uncopyable(f"more than {VALUES_MAX:,} values")
         if type(value) in _ATOMS or (type(value) is int and value in _INTS):
             return value
-        place = self._places.get(id(value))
-        if place is None:
-            place = self._places[id(value)] = len(self.rows)
-            self._kept.append(value)
+        index = self._indexes.get(id(value))
+        if index is None:
+            index = self._indexes[id(value)] = len(self.rows)
+            self._visited.append(value)
             self.rows.append(None)
-            self.rows[place] = self._row(value)
-        return [place]
+            self.rows[index] = self._row(value)
+        return [index]
 
     def _all(self, values: Iterable[Any]) -> list[Any]:
         return [self.of(value) for value in values]
@@ -183,47 +184,48 @@ class _Packer:
             raise Uncopyable(f"a {kind.__name__}, which cannot be copied, as it is a container of its own kind")
         state: Any = object.__getstate__(value)
         attributes, slots = state if isinstance(state, tuple) else (state, None)
-        held = (attributes or {}) | (slots or {})
-        return ["object", kind.__qualname__, list(held), self._all(held.values())]
+        fields = (attributes or {}) | (slots or {})
+        return ["object", kind.__qualname__, list(fields), self._all(fields.values())]
 
 
 def restored_app(packed: list[Any], core: Core, surroundings: Surroundings, number: Callable[[int], int]) -> Any:
-    """The object that :func:`packed_app` was given, for another core. ``number``: of a request in this run.
+    """Rebuild the user's object for ``core`` from a checkpoint made by :func:`packed_app`, and return it.
 
-    Puts the variables around the class back, too. Raises :class:`Corrupt`.
+    The module's global variables and class attributes are restored too. ``number`` maps a recorded request number to
+    its number in this run. Raises :class:`Corrupt`.
     """
     try:
         app, variables, rows = packed
         reader = _StateReader(rows, core, surroundings, number)
-        found = reader.of(app)
+        restored = reader.of(app)
         for owner, name, value in variables:
             surroundings.restore(owner, name, reader.of(value))
         reader.fill()
     except (ValueError, TypeError, KeyError, IndexError, AttributeError, RecursionError) as error:
         raise Corrupt(f"the copy of a node's state does not fit the class ({error!r})") from None
-    return found
+    return restored
 
 
 class _StateReader:
     def __init__(self, rows: list[Any], core: Core, surroundings: Surroundings, number: Callable[[int], int]) -> None:
         self._rows, self._core, self._number = rows, core, number
         self._surroundings = surroundings
-        self._made: dict[int, Any] = {}
+        self._restored: dict[int, Any] = {}
         self._objects: list[Callable[[], object]] = []
         self._hashed: list[Callable[[], object]] = []
-        """Fill sets and dictionaries: last, as the hash of what is in them may need its attributes."""
+        """Deferred steps that fill sets and dictionaries. They run last, as hashing an item may need its attributes."""
 
     def of(self, value: Any) -> Any:
         if not isinstance(value, list):
             return value
-        (place,) = value
-        if place not in self._made:
-            made = self._make(*self._rows[place])
-            self._made.setdefault(place, made)
-        return self._made[place]
+        (index,) = value
+        if index not in self._restored:
+            restored = self._make(*self._rows[index])
+            self._restored.setdefault(index, restored)
+        return self._restored[index]
 
     def fill(self) -> None:
-        """Put into the objects what belongs there."""
+        """Run the deferred steps that fill the restored containers and objects with their contents."""
         for waiting in (self._objects, self._hashed):
             while waiting:
                 waiting.pop(0)()
@@ -236,20 +238,20 @@ class _StateReader:
 
     def _make(self, kind: str, *parts: Any) -> Any:
         for make in (self._container, self._mapping, self._plain, self._of_node, self._of_class):
-            if (made := make(kind, parts)) is not None:
-                return made
+            if (restored := make(kind, parts)) is not None:
+                return restored
         raise ValueError(kind)
 
     def _container(self, kind: str, parts: tuple[Any, ...]) -> Any:
         match kind:
             case "list" | "deque":
-                made: Any = [] if kind == "list" else deque(maxlen=parts[1])
-                self._objects.append(lambda: made.extend(self._all(parts[0])))
-                return made
+                sequence: Any = [] if kind == "list" else deque(maxlen=parts[1])
+                self._objects.append(lambda: sequence.extend(self._all(parts[0])))
+                return sequence
             case "set":
-                held: set[Any] = set()
-                self._hashed.append(lambda: held.update(self._all(parts[0])))
-                return held
+                members: set[Any] = set()
+                self._hashed.append(lambda: members.update(self._all(parts[0])))
+                return members
             case "tuple":
                 return tuple(self._all(parts[0]))
             case "frozenset":
@@ -258,21 +260,21 @@ class _StateReader:
 
     def _mapping(self, kind: str, parts: tuple[Any, ...]) -> Any:
         if kind == "dict":
-            made, keys, values = {}, *parts
+            mapping, keys, values = {}, *parts
         elif kind == "mapping":
             name, factory, keys, values = parts
-            made = _MAPPINGS[name]()
-            if isinstance(made, defaultdict):
-                made.default_factory = self.of(factory)
+            mapping = _MAPPINGS[name]()
+            if isinstance(mapping, defaultdict):
+                mapping.default_factory = self.of(factory)
         else:
             return None
 
         def fill() -> None:
             for key, value in zip(keys, values, strict=True):
-                made[self.of(key)] = self.of(value)
+                mapping[self.of(key)] = self.of(value)
 
         self._hashed.append(fill)
-        return made
+        return mapping
 
     def _plain(self, kind: str, parts: tuple[Any, ...]) -> Any:
         match kind:
@@ -294,10 +296,10 @@ class _StateReader:
             case "own":
                 return self._core.rng
             case "request":
-                number, what, args, answered = parts
-                made = Request(self._core, self._number(number), what, self.of(args))
-                made.answered = answered
-                return made
+                number, request_kind, args, answered = parts
+                request = Request(self._core, self._number(number), request_kind, self.of(args))
+                request.answered = answered
+                return request
             case "method":
                 return getattr(self.of(parts[0]), parts[1])
 
@@ -311,10 +313,10 @@ class _StateReader:
             case "named":
                 return tuple.__new__(classes[parts[0]], self._all(parts[1]))
             case "object":
-                made = object.__new__(classes[parts[0]])
-                self._objects.append(lambda: self._give(made, parts[1], parts[2]))
-                return made
+                instance = object.__new__(classes[parts[0]])
+                self._objects.append(lambda: self._set_attributes(instance, parts[1], parts[2]))
+                return instance
 
-    def _give(self, made: Any, names: list[str], values: list[Any]) -> None:
+    def _set_attributes(self, instance: Any, names: list[str], values: list[Any]) -> None:
         for name, value in zip(names, values, strict=True):
-            object.__setattr__(made, name, self.of(value))
+            object.__setattr__(instance, name, self.of(value))

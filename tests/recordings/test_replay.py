@@ -189,7 +189,7 @@ def test_a_node_without_notes_is_named_and_the_others_are_repeated(both_inside: 
     assert (again.violation, again.parted) == ("n1 and n2 are both inside", None)
     assert list(again.cluster.apps()) == ["n1", "n2"]
     assert "nothing of n3" in repr(recording)
-    with pytest.raises(BadRequest, match="not played, as n3 is unknown: its release takes no notes"):
+    with pytest.raises(BadRequest, match="not played, as the inputs of n3 are missing: its release takes no notes"):
         gs.play(recording, Always)
     with pytest.raises(ConfigError, match="n3 has not started"):
         gs.explore(Always, 3, start=again)
@@ -328,7 +328,7 @@ def test_a_run_that_cannot_be_repeated_says_why() -> None:
         recording = cluster.recording_sync()
     again = gs.replay(recording, Unsorted)
     assert again.parted.step == 2
-    assert "order in a set of texts" in repr(again)
+    assert "order in a set of strings" in repr(again)
     assert gs.replay(recording, Turn).why == ""
 
 
