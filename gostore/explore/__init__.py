@@ -1,4 +1,10 @@
-"""Tries every order of messages, timers, crashes and losses of a protocol class. See ``docs/explore.md``."""
+"""An explicit-state model checker for protocol classes. See ``docs/explore.md``.
+
+It tries every interleaving of message deliveries, timers, crashes and message losses within given bounds, and reports
+the shortest counterexample. :mod:`gostore.explore.world` defines the model, :mod:`gostore.explore.search` searches its
+state space, :mod:`gostore.explore.turning` diagnoses a counterexample, and :mod:`gostore.explore.replay` replays it in
+a simulated cluster.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +19,7 @@ if TYPE_CHECKING:
 __all__ = ["explore"]
 
 WORLDS_MAX: Final = 3_000_000
-"""Each takes about 300 bytes."""
+"""The default limit on the number of global states ("worlds") in a search. Each takes about 300 bytes."""
 
 LIMIT_S: Final = 45.0
 
@@ -34,27 +40,29 @@ def explore(
     limit_s: float = LIMIT_S,
     worlds_max: int = WORLDS_MAX,
 ) -> Exploration:
-    """Try every order of messages of a protocol, and show the shortest failure.
+    """Model-check a protocol: try every interleaving of its events, and report the shortest counterexample.
 
     ``gs.explore(Turn, 3, ask={"n1": ["enter", "leave"], "n2": ["enter", "leave"]}, check="lock")``
 
-    ``ask``: the requests of a client at each node, one after the other; ``("add", 5)`` is one with arguments. Further
-    clients of a node are ``"n1/2"``, ``"n1/3"``... ``check``: as for :func:`gostore.check`, a model of the requests
-    (``"lock"``, ``"queue"``, ..., or a class with ``step``) or a check of deliveries (``"order"``, ``"agreement"``,
-    ``"once"``). ``always``: a function that receives the nodes' objects by name and returns what is wrong, or None.
-    With ``peek="leader"``, it receives instead what each node would answer now to the request ``leader``.
+    ``ask`` maps a node to the requests that its client sends, one after the other; ``("add", 5)`` is a request with
+    arguments. Additional clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on.
 
-    Messages can be lost, overtake each other and arrive again. ``timers`` and ``crashes``: how often a timer may expire
-    and a node may lose its power, over all nodes; fewer are tried first. ``others`` and ``channels`` as for
-    :func:`gostore.simulate`.
+    ``check`` is the property to verify, as for :func:`gostore.check`: a model of the requests (``"lock"``, ``"queue"``,
+    ..., or a class with ``step``) or a check of deliveries (``"order"``, ``"agreement"``, ``"once"``). ``always`` is an
+    invariant: a function that receives the nodes' objects by name and returns a description of the violation, or None.
+    With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``.
 
-    ``start``: a simulated cluster that runs the same protocol, or a moment of a recorded run,
-    ``gs.replay("run.gsrec", Turn).at(40)``. The search begins there and does not change it. The failures have steps,
-    but no token.
+    Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
+    power failures, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
+    same meaning as for :func:`gostore.simulate`.
 
-    The search ends after ``limit_s`` seconds or ``worlds_max`` worlds, and when you interrupt it; the result then says
-    what is known so far. Raises :class:`ConfigError`, :class:`BadRequest`, and :class:`PolicyError` for a class that
-    holds something that cannot be compared.
+    ``start`` is a simulated cluster that runs the same protocol, or a moment of a recorded run such as
+    ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
+    counterexamples have steps, but no replay token.
+
+    The search stops after ``limit_s`` seconds or ``worlds_max`` global states, or when you interrupt it; the result
+    then reports how far it got. Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments, and
+    :class:`PolicyError` if the class holds a value that cannot be copied or compared.
     """
     from gostore.explore.run import search
 

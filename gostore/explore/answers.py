@@ -1,9 +1,10 @@
-"""What a node's generator of random numbers answers while every order is tried: the same in every callback.
+"""The random generator that nodes use during model checking: it yields the same sequence in every callback.
 
-A callback must depend on its node's state and on the event alone, so that it needs to run only once for both.
+A callback must depend only on its node's state and on the event, so that its result can be memoized.
 
-Numbers out of many are names: of a message, a request, a node. Nobody expects two equal ones, so that these are always
-new, and how many a node has drawn belongs to its state.
+Draws from a very large range are an exception. They serve as unique IDs ("names") of messages, requests or nodes, and
+protocols assume that they never collide. Each such draw therefore returns a new value, and the number of IDs drawn is
+part of the node's state.
 """
 
 from __future__ import annotations
@@ -12,30 +13,34 @@ import random
 from typing import Any, Final
 
 KINDS: Final = ("any", "lowest", "highest")
-"""``any``: a fixed row of numbers. The others begin each callback with the lowest or the highest number there is."""
+"""The random sequences that a search tries.
+
+``any`` is a fixed pseudo-random sequence. ``lowest`` and ``highest`` start each callback with that extreme value.
+"""
 
 NAMES_MIN: Final = 1 << 16
-"""Numbers out of so many are names."""
+"""A draw from a range of at least this many values is treated as a unique ID, and returns a new value each time."""
 
 _ROW: Final = tuple(map(random.Random.random, [random.Random(1)] * 256))
 _FIRST: Final = {"lowest": 0.0, "highest": 1.0 - 2**-53}
 _APART: Final = 1e-9
-"""Between the lowest numbers of two nodes, and between the highest."""
+"""The offset between the extreme values of successive nodes, so that two nodes never draw the same extreme."""
 
 
 def first_name(place: int, life: int) -> int:
-    """That of a start of a node."""
+    """Return the initial counter for the unique IDs of the node with index ``place``, in its incarnation ``life``."""
     return (place << 20 | life) << 20
 
 
 class Answers(random.Random):
-    """``used``: whether a class has asked for random numbers at all, other than names.
+    """A ``random.Random`` that returns the same sequence in every callback, so that callbacks are deterministic.
 
-    ``place``: of the node whose callback runs. ``names``: the number of its next name.
+    ``used`` records whether the protocol drew any random number other than a unique ID. ``place`` is the index of the
+    node whose callback is running, and ``names`` holds the counter for its next unique ID.
     """
 
     STATE: Final = "answers"
-    """The first part of :meth:`getstate`, which tells another process the rest."""
+    """The tag that starts the result of :meth:`getstate`, by which another process recognises this generator."""
 
     def __init__(self, kind: str = "any", place: int = 0, name: int = 0) -> None:
         self.used = False
@@ -46,14 +51,14 @@ class Answers(random.Random):
         super().__init__(0)
 
     def begin(self) -> None:
-        """A callback begins."""
+        """Restart the sequence at the beginning of a callback."""
         self._drawn = 0
         self.gauss_next = None
 
     def random(self) -> float:
         self.used = True
         self._drawn = drawn = self._drawn + 1
-        # Only the first one is extreme: a loop that waits for another number must end.
+        # Only the first draw is extreme, so that a loop that retries until it gets a different number terminates.
         if drawn == 1 and self.kind != "any":
             return abs(_FIRST[self.kind] - self.place * _APART)
         return _ROW[(drawn * 7 + drawn // 256 + self.place * 37) % 256]
@@ -71,4 +76,4 @@ class Answers(random.Random):
         return self.STATE, (self.kind, self.place, self.names["next"]), None
 
     def seed(self, *args: Any, **options: Any) -> None:
-        """The answers are fixed."""
+        """Ignore the seed, because the sequence is fixed."""

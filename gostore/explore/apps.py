@@ -1,7 +1,7 @@
-"""The user's objects in all their states, and the callbacks that lead from one to another.
+"""Stores every state of the user's protocol objects ("apps"), and runs the callbacks that lead from one to the next.
 
-:class:`Apps` is the part of a search that runs code of the user's. It takes and returns numbers and plain values, so
-that it can work in another process than the search, as it does for submissions to a lab.
+:class:`Apps` is the only part of a search that runs the protocol's code. Its interface consists of state numbers and
+serializable values, so it can run in a separate process, as it does for lab submissions.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ NODES_MAX: Final = 16
 
 
 class Depends(Exception):
-    """A callback depends on something that was not thought to be a part of the state: begin again with it.
+    """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
 
-    ``what``: :data:`CLOCK`, :data:`NAMES` (see :class:`Answers`), a global variable ``("", name)`` or a class
-    attribute ``(class, name)``.
+    ``what`` identifies that state: :data:`CLOCK`, :data:`NAMES` (see :class:`Answers`), a global variable
+    ``("", name)`` or a class attribute ``(class, name)``.
     """
 
     def __init__(self, what: tuple[str, str]) -> None:
@@ -40,9 +40,10 @@ class Depends(Exception):
 
 
 class Ran(NamedTuple):
-    """What a callback did. ``app``: the number of the object's next state; -1 if the node has ended.
+    """The result of running one callback: the object's next state and the actions that it issued.
 
-    ``batches``: actions; those of a later batch follow when the save in the one before is on the disk.
+    ``app`` is the number of that state, or -1 if the node has failed. ``batches`` groups the actions: each batch is
+    released when the save in the previous batch is on disk.
     """
 
     app: int
@@ -50,7 +51,7 @@ class Ran(NamedTuple):
 
 
 class Callbacks(Protocol):
-    """Runs callbacks; see :class:`Apps`."""
+    """The interface through which a search runs the protocol's callbacks. :class:`Apps` implements it in-process."""
 
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
@@ -58,26 +59,33 @@ class Callbacks(Protocol):
     def run(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> Ran: ...
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int: ...
     def acts(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> list[Act]:
-        """In which lines of the class the callback does what others see of it."""
+        """Run the callback and return its sends, saves, replies and deliveries with their source lines."""
         ...
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any: ...
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        """What the object holds, as short texts."""
+        """Return the object's attributes in the state ``app``, as pairs of name and shortened value."""
         ...
 
 
 @runtime_checkable
 class Elsewhere(Protocol):
-    """A program whose code runs in another process."""
+    """A program whose code runs in another process, and which therefore provides its own :class:`Callbacks`."""
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> Callbacks:
-        """Arguments as for :class:`Apps`; ``answers``: their kind."""
+        """Return the runner for this program's callbacks.
+
+        ``answers`` is the kind of random sequence; the other arguments are as for :class:`Apps`.
+        """
         ...
 
 
 class Apps:
-    """``programs``: of each node. ``shared``: variables and class attributes that change; see :class:`Depends`."""
+    """Runs the callbacks of the user's protocol objects in this process, and numbers their distinct states.
+
+    ``programs`` has one entry for each node. ``shared`` names the global variables and class attributes that are known
+    to change, and ``clock`` says whether the clock is part of the state; see :class:`Depends`.
+    """
 
     def __init__(self, programs: list[Runnable], answers: Answers, shared: set[tuple[str, str]], clock: bool) -> None:
         self._programs = programs
@@ -92,7 +100,7 @@ class Apps:
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> Ran:
-        """A new object, and its ``on_start``. Raises :class:`Depends` and :class:`PolicyError`."""
+        """Create a node's object and run its ``on_start``. Raises :class:`Depends` and :class:`PolicyError`."""
         notes: list[str] = []
         self._answers.names = {"next": first_name(node, life)}
         self._begin(node, clock_s)
@@ -105,7 +113,10 @@ class Apps:
         return self._finish(_Surroundings(node, core, self._shared, self._answers), actions)
 
     def run(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> Ran:
-        """``callback``: a method of :class:`~gostore.protocol.node.Core`. Raises as :meth:`start` does."""
+        """Restore the object to the state ``app``, and run one event on it.
+
+        ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
+        """
         surroundings, frozen = self._states[app]
         core = surroundings.core
         if surroundings.holds is not frozen:
@@ -118,7 +129,7 @@ class Apps:
         return self._finish(surroundings, event(*args))
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
-        """The number of the state in which a node of a simulation is. That node is not touched."""
+        """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
         first = self.start(node, core.name, core.peers, life, saved, 0.0)
         if first.app < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
@@ -160,24 +171,24 @@ class Apps:
                     number = self._numbers[key] = len(self._states)
                     self._states.append((surroundings, frozen))
                 surroundings.numbers[frozen] = number
-            held = self._states[number]
-            if held[0] is surroundings and held[1] == frozen:
-                surroundings.holds = held[1]
+            stored = self._states[number]
+            if stored[0] is surroundings and stored[1] == frozen:
+                surroundings.holds = stored[1]
         except Uncomparable as error:
             raise PolicyError(surroundings.explain(error)) from None
         return number
 
     def acts(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> list[Act]:
-        """See :class:`Callbacks`."""
+        """Run the callback and return its sends, saves, replies and deliveries with their source lines."""
         source = self._programs[self._states[app][0].node].source
         return acts_in(lambda: self.run(app, saved, life, clock_s, callback, *args), source.filename)
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        """See :class:`Callbacks`."""
+        """Return the object's attributes in the state ``app``, as pairs of name and shortened value."""
         return attributes_of(self.view(app, saved, life))
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any:
-        """A copy of the object, to read."""
+        """Return a copy of the user's object in the state ``app``, for reading only."""
         surroundings, frozen = self._states[app]
         core = object.__new__(Core)
         vars(core).update(vars(surroundings.core), saved=saved, life=life)
@@ -187,7 +198,7 @@ class Apps:
 
 
 def _checked(actions: list[Action]) -> list[Action]:
-    """Raises the :class:`Depends` that has ended a callback."""
+    """Return ``actions`` unchanged, unless a :class:`Depends` aborted the callback; in that case re-raise it."""
     for action in actions:
         if isinstance(action, Failed) and isinstance(action.error, Depends):
             raise action.error
@@ -195,14 +206,14 @@ def _checked(actions: list[Action]) -> list[Action]:
 
 
 Frozen = tuple[bool, bytes]
-"""A copied state, and whether :class:`QuickCopies` has made it."""
+"""A serialized state: whether :class:`QuickCopies` produced it, and its bytes."""
 
 
 class _Surroundings:
-    """One start of one node: its object, and the global variables and class attributes of its module.
+    """One incarnation of a node during a search: its object, and its module's global variables and class attributes.
 
-    ``holds``: the copy that the object equals now, if that is known. ``numbers``: those of the states, by their copies.
-    ``names``: how many random names the node has drawn.
+    ``holds`` is the frozen state that the live object currently equals, if known. ``numbers`` maps frozen states to
+    their state numbers. ``names`` holds the node's counter of unique random IDs.
     """
 
     def __init__(self, node: int, core: Core, changing: set[tuple[str, str]], answers: Answers) -> None:
@@ -233,7 +244,7 @@ class _Surroundings:
             self._sizes.append((owner, names, len(names)))
 
     def _is_foreign(self, value: Any) -> bool:
-        """Whether it is of a library, or cannot be copied, so that only another value in its place is noticed."""
+        """Return whether ``value`` cannot be copied, as with library objects. Then only its replacement is detected."""
         try:
             self.test(value)
         except Uncomparable:
@@ -241,43 +252,43 @@ class _Surroundings:
         return False
 
     def compare(self) -> None:
-        """Raises :class:`Depends` when a callback has changed what did not seem to change."""
+        """Raise :class:`Depends` if a callback has added a variable, or rebound one that was assumed constant."""
         for owner, names, name, value in self._fixed:
             if names.get(name) is not value:
                 raise Depends((owner, name))
-        for place, (owner, names, size) in enumerate(self._sizes):
+        for index, (owner, names, size) in enumerate(self._sizes):
             if len(names) != size:
                 known = {name for of, _, name, _ in self._fixed if of == owner}
                 known |= {name for holder, name in self._changing if holder is self._scopes[owner]}
                 for name, value in names.items():
                     if name not in known and not name.startswith("__") and not isinstance(value, _CODE):
                         raise Depends((owner, name))
-                self._sizes[place] = owner, names, len(names)
+                self._sizes[index] = owner, names, len(names)
 
     def freeze(self) -> Frozen:
         quick = None if self._changing else self._quick.freeze()
         return (False, self._constants.freeze(self.state())) if quick is None else (True, quick)
 
     def state(self) -> Any:
-        """The object, with the variables and class attributes that change."""
+        """Return the user's object, paired with the values of any tracked global variables and class attributes."""
         changing = [_names_of(holder).get(name) for holder, name in self._changing]
         return (self.core.app, changing) if changing else self.core.app
 
     def test(self, value: Any) -> None:
-        """Raises :class:`Uncomparable` for a value that cannot be a part of a state."""
+        """Raise :class:`Uncomparable` if ``value`` cannot be copied and compared as part of a state."""
         self._constants.freeze(value)
         key_of(value)
 
     def explain(self, error: Uncomparable) -> str:
-        """Why the object cannot be searched."""
+        """Return an error message that names the attribute that cannot be copied, and suggests a remedy."""
         app = self.core.app
-        held = getattr(app, "__dict__", {})
-        attribute = attribute_at_fault(held, self.test)
+        attributes = getattr(app, "__dict__", {})
+        attribute = attribute_at_fault(attributes, self.test)
         where = f"{type(app).__name__}.{attribute}" if attribute else type(app).__name__
-        kind = type(held[attribute]).__name__ if attribute else error.kind
+        kind = type(attributes[attribute]).__name__ if attribute else error.kind
         return (
-            f"{where} holds a {kind}, which cannot be copied ({error}), and every order can only be tried from copies: "
-            "keep plain values, lists, sets, dictionaries and objects of classes of your own there"
+            f"{where} holds a {kind}, which cannot be copied ({error}), but the search must copy a node's state: "
+            "store only plain values, lists, sets, dictionaries and instances of your own classes there"
         )
 
     def thaw(self, frozen: Frozen) -> None:
@@ -287,26 +298,26 @@ class _Surroundings:
         else:
             self._set(self._constants.thaw(data))
 
-    def _set(self, found: Any) -> None:
+    def _set(self, state: Any) -> None:
         if self._changing:
-            found, values = found
+            state, values = state
             for (holder, name), value in zip(self._changing, values, strict=True):
                 if isinstance(holder, type):
                     setattr(holder, name, value)
                 else:
                     holder[name] = value
-        self.core.app = found
+        self.core.app = state
 
     def take(self, other: _Surroundings) -> None:
-        """Get the state of another start of the same class."""
+        """Copy the state of ``other``, which is a separately loaded instance of the same class, into this one."""
         frozen = other._constants.freeze(other.state())
         here = {name: value for scope in self._scopes.values() for name, value in _names_of(scope).items()}
         constants = [self._own(value, here) for value in other._constants.found[2:]]
-        found = Constants.thawed(frozen, [self.core, self.core.me, *constants])
-        self._set(found)
+        state = Constants.thawed(frozen, [self.core, self.core.me, *constants])
+        self._set(state)
 
     def _own(self, value: Any, here: Mapping[str, Any]) -> Any:
-        """A class or function of the other start, as it is here."""
+        """Map a constant of the other instance (a class, function or random generator) to its counterpart here."""
         if isinstance(value, random.Random):
             return self._constants.found[2]
         if isinstance(value, type | types.FunctionType) and value.__name__ in here:
@@ -318,14 +329,14 @@ class _Surroundings:
         quick, data = frozen
         if quick:
             return self._quick.thaw(data, core)
-        found = self._constants.thaw(data, core)
-        return found[0] if self._changing else found
+        state = self._constants.thaw(data, core)
+        return state[0] if self._changing else state
 
 
 _CODE: Final = (type, types.FunctionType, types.BuiltinFunctionType, types.ModuleType, property, classmethod,
                 staticmethod, types.MemberDescriptorType, types.GetSetDescriptorType)  # fmt: skip
 _LIBRARIES: Final = frozenset({"gostore", "typing", "__future__", "re", "functools"})
-"""What a module imports from there does not change."""
+"""Objects whose types come from these packages are assumed to be immutable."""
 _FIXED: Final = (bool, int, float, str, bytes, type(None), Enum)
 
 
@@ -342,7 +353,7 @@ def _names_of(holder: Any) -> Mapping[str, Any]:
 
 
 def _scopes_of(cls: type) -> dict[str, Any]:
-    """The global variables of the class's module, as ``""``, and the classes that are defined there."""
+    """Return the namespaces of the module of ``cls``: its globals under ``""``, and each of its classes by name."""
     functions = [
         value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, types.FunctionType)
     ]

@@ -1,4 +1,4 @@
-"""What a check knows of a simulation when a search begins at its present moment."""
+"""Carries the client history of a running simulation over to a search that starts from its current state."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def asks_before(cluster: SimProtocolCluster, names: Sequence[str], first: int) -> dict[int, Ask]:
-    """The requests of the simulation's clients, with numbers from ``first`` on."""
+    """Return the requests that the simulation's clients have sent so far, numbered from ``first``."""
     return {
         first + operation.id: Ask(
             str(operation.process), names.index(operation.argument["node"]), operation.kind,
@@ -30,9 +30,9 @@ def asks_before(cluster: SimProtocolCluster, names: Sequence[str], first: int) -
 
 
 def heard_before(judge: Judge, cluster: SimProtocolCluster, names: Sequence[str], first: int) -> Before:
-    """What ``judge`` remembers of the run so far, and the requests that may still take effect.
+    """Run the simulation's history through the monitor ``judge``; return its state and the pending requests.
 
-    Raises :class:`ConfigError` if the run is wrong already.
+    Raises :class:`ConfigError` if the history already violates the property.
     """
     known, waiting = judge.first, []
     for operation, begins in cluster.history.moments():
@@ -56,15 +56,15 @@ def heard_before(judge: Judge, cluster: SimProtocolCluster, names: Sequence[str]
 
 
 def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Operation]]:
-    """A copy of the simulation's history, and its open requests by the numbers that nodes have for them."""
+    """Return a copy of the simulation's history, and its open operations by the request numbers that nodes use."""
     history = copy(cluster.history)
     history.operations = [copy(operation) for operation in cluster.history]
     return history, {number: history.operations[operation] for number, operation in cluster.open_requests().items()}
 
 
 def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Step]) -> History:
-    """That of the simulation, and what clients ask and learn in these steps."""
-    history, asked = history_before(cluster)
+    """Return the simulation's history, extended by the requests and replies that occur in ``steps``."""
+    history, pending = history_before(cluster)
     walk, clients = Walk(rules), rules.clients
     for step in walk.along(steps):
         front = walk.world.clients
@@ -72,9 +72,9 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
             number = clients.request(front, step.what)
             client, node, kind, args = clients.asks[step.what][number % REQUESTS_MAX]
             argument = {"node": rules.nodes.names[node], "args": list(args)}
-            asked[number] = history.invoke(client, kind, None, argument)
+            pending[number] = history.invoke(client, kind, None, argument)
         outcome = rules.outcome(walk.world, step)
         for number, ok, data in (outcome.cuts[step.cut - 1] if step.cut else outcome).told.replies:
-            if number in asked:
-                (history.ok if ok else history.fail)(asked.pop(number), result=unpack(data))
+            if number in pending:
+                (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data))
     return history

@@ -1,4 +1,4 @@
-"""Which facts break a promise: of all answers, deliveries or nodes, those that are enough for it alone."""
+"""Finds a minimal subset of replies, deliveries or nodes that is enough to violate a property."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from typing import Final, TypeVar
 T = TypeVar("T")
 
 FACTS_MAX: Final = 200
-"""Of more than these, the latest are tried: each takes a call of the promise."""
+"""Only this many of the latest facts are considered, because each costs one evaluation of the property."""
 
 
 def enough(facts: Sequence[T], breaks: Callable[[list[T]], object]) -> list[T]:
-    """Of ``facts``, which ``breaks`` says are wrong together, some that are wrong without the others.
+    """Return a subset of ``facts`` that still violates the property; ``breaks`` returns true for a violating list.
 
-    One after the other is left out, the first ones first. A promise that cannot do without one raises whatever it
-    likes.
+    Facts are removed one at a time, earliest first. If ``breaks`` raises an exception without some fact, that fact is
+    kept.
     """
-    kept = list(facts[-FACTS_MAX:])
-    for fact in list(kept):
-        fewer = [other for other in kept if other is not fact]
+    subset = list(facts[-FACTS_MAX:])
+    for fact in list(subset):
+        fewer = [other for other in subset if other is not fact]
         with suppress(Exception):
             if fewer and breaks(fewer):
-                kept = fewer
-    return kept
+                subset = fewer
+    return subset

@@ -1,7 +1,8 @@
-"""Whether nodes would do the same with other random numbers, so that one search is enough for all of them.
+"""Decides whether nodes would behave the same with other random numbers, so that one search covers them all.
 
-Most protocols draw only how long a timer takes. A search has no durations, so that these numbers change nothing as long
-as the same timers can expire next. This follows from the callbacks alone, of which there are a few thousand.
+Most protocols use randomness only for timer durations. The model has no durations, so these numbers are irrelevant as
+long as the same timers can expire next. This can be decided from the memoized transitions alone, of which there are a
+few thousand.
 """
 
 from __future__ import annotations
@@ -13,12 +14,13 @@ from gostore.explore.states import key_of
 
 
 def chance_changes_nothing(nodes: Nodes, others: Nodes, *, looks_inside: bool) -> bool:
-    """``nodes``: of a complete search. ``others``: the same with other random numbers, which have not run yet.
+    """Return whether every transition of ``nodes`` has an equivalent outcome in ``others``.
 
-    ``looks_inside``: an invariant reads the attributes, so that these have to be equal, too.
+    ``nodes`` comes from a completed search. ``others`` are the same nodes with another random sequence, and have not
+    run yet. ``looks_inside`` is true if an invariant reads the attributes, which must then be equal too.
     """
     alike: dict[int, int] = {}
-    """State here -> the same there."""
+    """Maps each state number in ``nodes`` to the corresponding state number in ``others``."""
 
     def same(here: Outcome, there: Outcome) -> bool:
         if here.state not in alike:
@@ -40,7 +42,7 @@ def chance_changes_nothing(nodes: Nodes, others: Nodes, *, looks_inside: bool) -
         if state < 0:
             there = others.start(-1 - state)
         elif state not in alike:
-            return False  # of a simulation from which the search began
+            return False  # the state was copied from the simulation at which the search started
         else:
             what = others.number(nodes.messages[event.what]) if event.kind == "message" else event.what
             there = others.after(alike[state], event._replace(what=what))
@@ -50,6 +52,6 @@ def chance_changes_nothing(nodes: Nodes, others: Nodes, *, looks_inside: bool) -
 
 
 def _due(nodes: Nodes, number: int) -> tuple[bool, list[Hashable]]:
-    """Whether a node runs, and which of its timers can expire next."""
+    """Return whether the node is up in the state ``number``, and the names of the timers that can expire next."""
     state = nodes.states[number]
-    return state.app >= 0, [state.timers[place][0] for place in state.due()]
+    return state.app >= 0, [state.timers[index][0] for index in state.due()]

@@ -1,7 +1,7 @@
-"""The clients of a world: what each has asked, and what the check remembers of their answers.
+"""The clients in the model: their progress through their requests, and the monitor's state for the replies.
 
-Each client asks its requests one after the other, at any time. A crash of the node that was to answer ends the request
-without an answer: it may have taken effect or not, and the client goes on with the next.
+Each client sends its requests one after the other, at arbitrary times. If the node that should reply crashes, the
+request ends without a reply. It may or may not have taken effect, and the client continues with its next request.
 """
 
 from __future__ import annotations
@@ -13,14 +13,15 @@ from gostore.explore.judges import Ask, Judge, Rejection
 from gostore.explore.nodes import Told
 
 REQUESTS_MAX: Final = 1_000
-"""Of one client."""
+"""The maximum number of requests per client. Request ``k`` of client ``i`` has the number ``i * REQUESTS_MAX + k``."""
 
 
 class Front(NamedTuple):
-    """``at``: of each client, twice the number of its next request, and one more while it waits for an answer.
+    """The clients' part of a global state.
 
-    ``lost``: requests that may still take effect, and for whose answer nobody has to wait: after a crash of their node,
-    and those from before the search. ``known``: the check's.
+    ``at[i]`` encodes the progress of client ``i``: ``2 * k`` if request ``k`` is next, ``2 * k + 1`` while it waits for
+    the reply. ``lost`` lists requests that may still take effect but need not be answered: those whose node crashed,
+    and those from before the search. ``known`` is the monitor's state.
     """
 
     at: tuple[int, ...]
@@ -29,11 +30,12 @@ class Front(NamedTuple):
 
 
 class Before(NamedTuple):
-    """What happened before the search. ``known`` and ``lost``: as in the first :class:`Front`.
+    """A summary of the client history before the search began, when it starts from a running simulation.
 
-    ``open``: numbers that nodes have for requests without an answer -> their numbers in ``lost``. ``calm``: no message
-    was lost and no node has ended, so that every request must get an answer. ``waits``: client -> its request in
-    ``lost`` that has to be answered first.
+    ``known`` and ``lost`` initialize the first :class:`Front`. ``open`` maps the numbers that nodes use for unanswered
+    requests to their numbers in ``lost``. ``calm`` is true if no message was lost and no node crashed, so that every
+    request must get a reply. ``waits`` maps a client to its request in ``lost`` that must be answered before the client
+    continues.
     """
 
     known: Any
@@ -44,7 +46,10 @@ class Before(NamedTuple):
 
 
 class Clients:
-    """``asks``: the requests of each client, in their order. Fronts are numbered, as states of nodes are."""
+    """The transition function of the clients. Each distinct :class:`Front` gets a number, as node states do.
+
+    ``asks`` lists the requests of each client, in order.
+    """
 
     def __init__(self, asks: list[list[Ask]], judge: Judge, before: Before) -> None:
         self.asks = asks
@@ -64,51 +69,51 @@ class Clients:
         return number
 
     def can_ask(self, number: int) -> tuple[int, ...]:
-        """The clients that do not wait and have something to ask."""
-        found = self._can_ask.get(number)
-        if found is None:
+        """Return the clients that have a request left and await no reply, in the client state ``number``."""
+        ready = self._can_ask.get(number)
+        if ready is None:
             at, lost, _ = self.fronts[number]
             waits = self._before.waits
-            found = self._can_ask[number] = tuple(
+            ready = self._can_ask[number] = tuple(
                 client
                 for client, asks in enumerate(self.asks)
                 if not at[client] & 1 and at[client] // 2 < len(asks) and waits.get(asks[0].client) not in lost
             )
-        return found
+        return ready
 
     def request(self, number: int, client: int) -> int:
-        """The number of the request that this client would make."""
+        """Return the number of the request that ``client`` would send next in the client state ``number``."""
         return client * REQUESTS_MAX + self.fronts[number].at[client] // 2
 
     def asked(self, number: int, client: int) -> int:
-        """After it has made its next request."""
+        """Return the client state that follows when ``client`` sends its next request."""
         at, lost, known = self.fronts[number]
         return self._number(Front((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
 
     def waiting(self, number: int) -> tuple[int, ...]:
-        """Requests that may still take effect."""
+        """Return the requests that may still take effect: those awaiting a reply, and those without an outcome."""
         at, lost, _ = self.fronts[number]
-        return (*lost, *(client * REQUESTS_MAX + place // 2 for client, place in enumerate(at) if place & 1))
+        return (*lost, *(client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1))
 
     def told(self, number: int, node: int, told: Told) -> int | Rejection:
-        """After replies and deliveries of a node; or what the check says is wrong."""
+        """Return the client state after a node's replies and deliveries, or a :class:`Rejection` for a violation."""
         key = number, node, told
-        found = self._told.get(key)
-        if found is None:
-            found = self._told[key] = self._after(number, node, told)
-        return found
+        successor = self._told.get(key)
+        if successor is None:
+            successor = self._told[key] = self._after(number, node, told)
+        return successor
 
     def _after(self, number: int, node: int, told: Told) -> int | Rejection:
         for request, ok, data in told.replies:
             at, lost, known = self.fronts[number]
-            client, place = divmod(request, REQUESTS_MAX)
+            client, position = divmod(request, REQUESTS_MAX)
             if request in self._before.open:
                 request = self._before.open[request]
                 lost = tuple(other for other in lost if other != request)
-            elif at[client] == 2 * place + 1:
+            elif at[client] == 2 * position + 1:
                 at = (*at[:client], at[client] + 1, *at[client + 1 :])
             else:
-                continue  # an answer to a client that has given up
+                continue  # a reply to a request that the client has given up on
             known = self.judge.replied(known, request, ok, data, self.waiting(number))
             if isinstance(known, Rejection):
                 return known
@@ -122,18 +127,20 @@ class Clients:
         return number
 
     def ended(self, number: int, node: int) -> int:
-        """After a crash of a node, which answers no open request any more."""
+        """Return the client state after ``node`` crashes: its clients give up on their pending requests."""
         at, lost, known = self.fronts[number]
-        gone = [
+        affected = [
             client for client, asks in enumerate(self.asks) if at[client] & 1 and asks[at[client] // 2].node == node
         ]
-        if not gone:
+        if not affected:
             return number
-        lost = tuple(sorted((*lost, *(client * REQUESTS_MAX + at[client] // 2 for client in gone))))
-        return self._number(Front(tuple(place + (client in gone) for client, place in enumerate(at)), lost, known))
+        lost = tuple(sorted((*lost, *(client * REQUESTS_MAX + at[client] // 2 for client in affected))))
+        return self._number(
+            Front(tuple(progress + (client in affected) for client, progress in enumerate(at)), lost, known)
+        )
 
     def at_end(self, number: int) -> str:
-        """What is wrong when nothing more can happen."""
+        """Return the monitor's violation, or "", for an execution that ends in the client state ``number``."""
         if not self._before.calm:
             return ""
         front = self.fronts[number]

@@ -1,6 +1,6 @@
-"""The steps of a search that began at a moment of a simulation, as events that continue the journal of that run.
+"""Converts a counterexample that starts from a running simulation into events that extend that simulation's journal.
 
-So a failure is drawn as one run: what had happened by then, what the search let happen, and what cannot be right.
+The diagram can then show one continuous run: the original events, the steps of the search, and the violation.
 """
 
 from __future__ import annotations
@@ -24,13 +24,16 @@ if TYPE_CHECKING:
     from gostore.sim.protocols import SimProtocolCluster
 
 STEP_S: Final = 0.001
-"""Time between two steps in the journal: the search knows their order only."""
+"""The artificial time between two steps in the journal. The search itself knows only their order."""
 
 _START: Final = NodeEvent("start")
 
 
 class Continued:
-    """``events``: those of the steps. ``about``: those that cannot all be right."""
+    """A counterexample as journal events that continue the simulation from which the search started.
+
+    ``events`` holds the events of the steps. ``about`` holds the events that together show the violation.
+    """
 
     def __init__(
         self, start: SimProtocolCluster, rules: Rules, failure: Failure, always: Invariant | None, peek: str | None
@@ -43,14 +46,14 @@ class Continued:
         self._seq: dict[str, int] = {}
         self._stamp = 0
         self._sent: dict[str, int] = {}
-        """Node -> the number of its latest message."""
+        """Maps each node to the number of the last message that it sent."""
         self._open: list[tuple[str, str, bytes, Event]] = []
-        """Messages under way: sender, receiver, content, and their event."""
+        """The messages in flight, as (sender, receiver, content, ``send`` event)."""
         self._before = {
             number: (operation, start.history.operations[operation].kind)
             for number, operation in start.open_requests().items()
         }
-        """Requests of the run that have no answer yet."""
+        """Maps each request that the simulation left unanswered to its operation number and kind."""
         self._read(start)
         world = rules.first()
         for step in failure.steps:
@@ -65,13 +68,13 @@ class Continued:
             self._judge(world, always, peek)
 
     def event_of(self, step: int) -> Event | None:
-        """The first event of a step, counted from 1."""
+        """Return the first event of the step with the number ``step``, counted from 1, or None."""
         begun_s = self._begun_s + (step - 0.5) * STEP_S
         return next((event for event in self.events if event.time_s > begun_s), None)
 
     def space_time(self, **options: Any) -> Any:
-        """The run with its end as a space-time diagram."""
-        return load_view("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
+        """Draw the original run, followed by the counterexample, as a space-time diagram."""
+        return picture("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
 
     def _read(self, start: SimProtocolCluster) -> None:
         arrived = {event.cause for event in start.events if event.kind in ("recv", "drop")}
@@ -97,15 +100,15 @@ class Continued:
             case "message" | "double":
                 message = rules.nodes.messages[step.what]
                 sender, content = rules.nodes.names[message.sender], content_of(message.data)
-                found = next((one for one in self._open if one[:3] == (sender, name, content)), None)
-                if found is not None and step.kind == "message":
-                    self._open.remove(found)
-                number = found[3].data["message"] if found else 0
+                in_flight = next((entry for entry in self._open if entry[:3] == (sender, name, content)), None)
+                if in_flight is not None and step.kind == "message":
+                    self._open.remove(in_flight)
+                number = in_flight[3].data["message"] if in_flight else 0
                 fields = fields_received(sender, number, message.label, len(message.data))
-                self._add(name, "recv", found and found[3].id, **fields)
+                self._add(name, "recv", in_flight and in_flight[3].id, **fields)
             case "request":
-                client, place = divmod(rules.clients.request(world.clients, step.what), REQUESTS_MAX)
-                ask = rules.clients.asks[client][place]
+                client, position = divmod(rules.clients.request(world.clients, step.what), REQUESTS_MAX)
+                ask = rules.clients.asks[client][position]
                 self._add(name, "request", operation=-1, name=ask.kind, args=[short(arg) for arg in ask.args])
             case "crash" | "restart":
                 self._power_cut(name)
@@ -118,11 +121,11 @@ class Continued:
             self._outcome(name, rules.nodes.after(outcome.cuts[step.cut - 1].state, _START))
 
     def _asked(self, request: int) -> tuple[int, str]:
-        """Its operation in the history of the run, or -1, and its name."""
+        """Return a request's operation number in the simulation's history (-1 if the search sent it), and its kind."""
         if request in self._before:
             return self._before[request]
-        client, place = divmod(request, REQUESTS_MAX)
-        return -1, self._rules.clients.asks[client][place].kind
+        client, position = divmod(request, REQUESTS_MAX)
+        return -1, self._rules.clients.asks[client][position].kind
 
     def _power_cut(self, name: str) -> None:
         self._add(TESTBED, "fault", fault="power_cut", arguments={"node": name})
@@ -147,7 +150,7 @@ class Continued:
                       text="")  # fmt: skip
 
     def _judge(self, world: World, always: Invariant, peek: str | None) -> None:
-        """What the guilty nodes answer in the end, or did last."""
+        """Mark the events that show an invariant violation: each involved node's ``peek`` reply, or its last event."""
         nodes = self._rules.apps(world.nodes)
         guilty = enough(list(nodes), lambda names: judged(always, {name: nodes[name] for name in names}))
         for name in guilty:

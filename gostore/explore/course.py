@@ -1,4 +1,4 @@
-"""The steps of a failure one after the other: the world before each, and which earlier steps led to it."""
+"""A counterexample expanded into its global states, with the causal order between its steps."""
 
 from __future__ import annotations
 
@@ -11,55 +11,61 @@ from gostore.explore.world import Broken, Rules, Step, World
 
 @dataclass(slots=True)
 class Course:
-    """The steps of a failure, and the world before each; also the last one, if it is not a step that breaks it."""
+    """The steps of a counterexample, the global state before each step, and their causal dependencies.
+
+    ``worlds`` also ends with the final state, unless the last step raised :class:`Broken`.
+    """
 
     rules: Rules
     told: Sequence[Told]
     worlds: list[World] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     pasts: list[frozenset[int]] = field(default_factory=list)
-    """For each step the places of those that led to it, and its own."""
+    """The causal past of each step: the indexes of the steps that happened before it, and its own index."""
     sources: dict[int, tuple[int, int]] = field(default_factory=dict)
-    """Step in which a message arrives -> the step that sent it, and which of the messages of that step it is."""
+    """Maps a step that delivers a message to (the step that sent it, its position among that step's messages)."""
 
     @classmethod
     def of(cls, rules: Rules, told: Sequence[Told]) -> Course:
         walk, course = Walk(rules), cls(rules, told)
         senders: list[list[tuple[int, int]]] = [[(-1, 0)] * len(sent) for sent in walk.sent]
         latest: dict[int, int] = {}
-        for place, one in enumerate(told):
-            step = step_now(walk, one)
+        for index, token_step in enumerate(told):
+            step = step_now(walk, token_step)
             causes = [latest[step.node]] if step.node in latest else []
             if step.kind in ("message", "double"):
-                sender, number = one[2]
-                course.sources[place] = source = senders[sender][number]
+                sender, number = token_step[2]
+                course.sources[index] = source = senders[sender][number]
                 causes += source[:1] if source[0] >= 0 else ()
-            latest[step.node] = place
+            latest[step.node] = index
             course.worlds.append(walk.world)
             course.steps.append(step)
-            course.pasts.append(frozenset({place}).union(*(course.pasts[cause] for cause in causes)))
+            course.pasts.append(frozenset({index}).union(*(course.pasts[cause] for cause in causes)))
             try:
                 walk.take(step)
             except Broken:
                 return course
             for known, sent in zip(senders, walk.sent, strict=True):
-                known += [(place, number) for number in range(len(sent) - len(known))]
+                known += [(index, number) for number in range(len(sent) - len(known))]
         course.worlds.append(walk.world)
         return course
 
     def only(self, places: frozenset[int]) -> Walk | None:
-        """Nothing but these steps has happened. None if that breaks the promise."""
+        """Execute only the steps with the indexes ``places``. Return the walk, or None if they cause a violation."""
         walk = Walk(self.rules)
-        for place in sorted(places):
+        for index in sorted(places):
             try:
-                walk.take(step_now(walk, self.told[place]))
+                walk.take(step_now(walk, self.told[index]))
             except Broken:
                 return None
         return walk
 
 
 def step_now(walk: Walk, told: Told) -> Step:
-    """The step that a token means. A message that has arrived before comes as a copy, which takes none away."""
+    """Convert a token's step to a :class:`Step` in the walk's current state.
+
+    A message that is no longer in flight is delivered as a duplicate, which consumes nothing.
+    """
     step = walk.step_of(told)
     if step.kind not in ("message", "double") or walk.rules.network == "fifo":
         return step

@@ -1,4 +1,4 @@
-"""What a node does in a step, in words, and the line of its class with which it does that."""
+"""Describes in words what a node does in one step, and finds the responsible line of its class."""
 
 from __future__ import annotations
 
@@ -12,19 +12,22 @@ from gostore.protocol.values import short, unpack
 from gostore.usercode.failures import failure_facts
 
 FORGOTTEN_MAX: Final = 3
-"""Attributes that are named."""
+"""The maximum number of attributes listed when the description of a crash says which state was lost."""
 
 SAID_CHARACTERS: Final = 40
-"""Of each message."""
+"""The maximum number of characters of a message that the description of a step quotes."""
 
 
 def is_power_cut(step: Step) -> bool:
-    """Whether a node loses its power in this step, or has none."""
+    """Return whether ``step`` involves a power failure: a crash, a restart, or a crash during a save."""
     return step.kind in ("crash", "restart") or bool(step.cut)
 
 
 def deed(rules: Rules, world: World, step: Step) -> str:
-    """``n1 receives "ask" from n2, and answers "yes"``; ``n3 loses its power, and forgets voted = n1``."""
+    """Describe a step together with the node's reaction.
+
+    Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 loses its power, and forgets voted = n1``.
+    """
     name = rules.nodes.names[step.node]
     if is_power_cut(step):
         forgotten = _forgotten(rules, world, step)
@@ -32,42 +35,46 @@ def deed(rules: Rules, world: World, step: Step) -> str:
             f"{name} loses its power{' before a value is saved' if step.cut else ''}"
             f"{f', and forgets {forgotten}' if forgotten else ''}"
         )
-    done = _done(rules, step, rules.outcome(world, step))
+    done = _reaction(rules, step, rules.outcome(world, step))
     text = text_of(rules, world, step)
     if step.kind in ("message", "double"):
         message = rules.nodes.messages[step.what]
-        text = f'{name} receives "{_said(message.data)}" from {rules.nodes.names[message.sender]}'
+        text = f'{name} receives "{_quoted(message.data)}" from {rules.nodes.names[message.sender]}'
     else:
         done = f"{name} {done}" if done else ""
     return f"{text}, and {done}" if done else text
 
 
 def forgotten_before(rules: Rules, world: World, step: Step) -> str:
-    """``n2 had lost its power, and forgotten copies = {...}``, for a step that led to a later one."""
+    """Describe an earlier crash that led to a later step: ``n2 had lost its power, and forgotten copies = {...}``."""
     name, forgotten = rules.nodes.names[step.node], _forgotten(rules, world, step)
     return f"{name} had lost its power{f', and forgotten {forgotten}' if forgotten else ''}"
 
 
 def undoing(rules: Rules, step: Step, newer: tuple[int, ...]) -> str:
-    """``n1 received "put old" from n2; until then, n1 would have answered "got new"``, for a step with a message."""
+    """Describe a step in which a stale message overwrote newer state.
+
+    ``newer`` holds the messages with which the node would have replied before the step. Example: ``n1 received "put
+    old" from n2; until then, n1 would have answered "got new"``.
+    """
     names, message = rules.nodes.names, rules.nodes.messages[step.what]
     return (
-        f'{names[step.node]} received "{_said(message.data)}" from {names[message.sender]}; '
-        f'until then, {names[step.node]} would have answered "{_said(rules.nodes.messages[newer[0]].data)}"'
+        f'{names[step.node]} received "{_quoted(message.data)}" from {names[message.sender]}; '
+        f'until then, {names[step.node]} would have answered "{_quoted(rules.nodes.messages[newer[0]].data)}"'
     )
 
 
-def _said(data: bytes) -> str:
+def _quoted(data: bytes) -> str:
     text = content_of(unpack(data))
     return text if len(text) <= SAID_CHARACTERS else f"{text[: SAID_CHARACTERS - 1]}…"
 
 
-def _done(rules: Rules, step: Step, outcome: Outcome) -> str:
+def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
     names, messages = rules.nodes.names, rules.nodes.messages
     asker = messages[step.what].sender if step.kind in ("message", "double") else None
     sent: dict[str, dict[int, None]] = {}
     for number in outcome.sent:
-        sent.setdefault(_said(messages[number].data), {})[messages[number].to] = None
+        sent.setdefault(_quoted(messages[number].data), {})[messages[number].to] = None
     parts = [
         f'answers "{text}"' if list(to) == [asker] else f'sends "{text}" to {", ".join(names[one] for one in to)}'
         for text, to in sent.items()
@@ -78,7 +85,7 @@ def _done(rules: Rules, step: Step, outcome: Outcome) -> str:
 
 
 def _forgotten(rules: Rules, world: World, step: Step) -> str:
-    """Attributes that a power cut has changed."""
+    """Return the attributes that the crash in ``step`` changes, with their previous values, as one string."""
     name = rules.nodes.names[step.node]
     before = rules.attributes(world).get(name, {})
     try:
@@ -90,10 +97,11 @@ def _forgotten(rules: Rules, world: World, step: Step) -> str:
 
 
 def line_of(rules: Rules, world: World, step: Step, needed: int | None, *, saves: bool = False) -> tuple[int, str]:
-    """The line, as the user counts, and its text; 0 where a node loses its power or its class runs elsewhere.
+    """Return the number (in the user's own file) and text of the source line that is responsible for ``step``.
 
-    ``needed``: which of the messages that it sends there the failure needs. Without one, what it tells a client.
-    ``saves``: rather the line that saves a value.
+    The number is 0 for a plain crash, or if the class runs in another process. ``needed`` selects which of the step's
+    messages leads to the violation; if it is None, the line of the reply or delivery is used. With ``saves``, a line
+    that saves a value is preferred.
     """
     source = rules.nodes.source_of(step.node)
     outcome = rules.outcome(world, step)

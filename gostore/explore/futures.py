@@ -1,15 +1,16 @@
-"""Whether a promise can still be kept from a moment on.
+"""Decides whether a violation can still be avoided from a given global state.
 
-**What "can still be kept" means.** A network that delivers nothing more keeps every promise of safety, and a power cut
-at the right moment saves most of them. Neither is a merit of the class. So only *quiet* futures count:
+**What "can still be avoided" means.** A network that stops delivering messages preserves every safety property, and a
+well-timed crash rescues most of them. Neither is to the protocol's credit. So only *fault-free* continuations count, in
+which:
 
-* all that was sent arrives, once, in any order, and so does all that the nodes send then;
-* a node without power starts again;
-* nothing else happens: no request, no expired timer, no loss, no copy and no further power cut;
-* at the end, each request that the nodes could answer has its answer.
+* every message, whether already in flight or sent later, arrives exactly once, in any order;
+* a node that is down restarts;
+* nothing else happens: no request, timer expiry, loss, duplicate or further crash;
+* by the end, every request that the nodes could answer must have its reply.
 
-A moment is *lost* if the promise breaks in every quiet future. Each world is looked at once; if there are too many,
-random futures are looked at instead.
+A state is *lost* if every fault-free continuation violates the property. Each state is visited once; if there are too
+many, random continuations are sampled instead.
 """
 
 from __future__ import annotations
@@ -23,24 +24,31 @@ from gostore.explore.search import Invariant, judged
 from gostore.explore.world import Broken, Budget, Rules, Step, World
 
 NO_MORE: Final = Budget()
-"""Of timers, power cuts and copies: a quiet future has none."""
+"""The empty budget of a fault-free continuation: no timers, crashes or duplicates."""
 
 GLANCES: Final = 20
-"""Random futures that are tried before all: most moments can still end well, and then one of them shows it."""
+"""The number of random continuations tried before the exhaustive search.
+
+Most states are not lost, and one of these continuations usually proves it.
+"""
 
 DRAWN: Final = 400
-"""Random futures that are looked at where there are too many for all."""
+"""The number of random continuations sampled when there are too many to try them all."""
 
 LOOK_EACH: Final = 64
-"""Worlds between two looks at the clock."""
+"""The number of states visited between two checks of the time limit."""
 
 STEPS_MAX: Final = 2_000
-"""Of one future. Nodes that answer each other for ever have none that ends."""
+"""The maximum length of one random continuation. Nodes that keep answering each other would never finish."""
 
 
 @dataclass(slots=True)
 class Futures:
-    """``answers``: whether a request may not wait for ever. ``worlds_max`` and ``end_s``: of all questions together."""
+    """Searches the fault-free continuations of global states, to decide whether a violation is unavoidable.
+
+    If ``answers`` is true, a request that never gets a reply counts as a violation. The limits ``worlds_max`` and
+    ``end_s`` apply to all queries together.
+    """
 
     rules: Rules
     always: Invariant | None
@@ -48,13 +56,13 @@ class Futures:
     worlds_max: int
     end_s: float
     worlds: int = 0
-    """Looked at so far."""
+    """The number of states visited so far."""
     _lost: set[World] = field(default_factory=set)
     _judged: dict[tuple[int, ...], bool] = field(default_factory=dict)
     _rng: random.Random = field(default_factory=lambda: random.Random(1))
 
     def is_lost(self, world: World) -> bool | None:
-        """Whether the promise breaks in every quiet future. None: there are too many to know."""
+        """Return whether every fault-free continuation violates the property, or None if a limit is reached first."""
         world = world._replace(left=NO_MORE)
         if world in self._lost or self.is_broken(world):
             return True
@@ -78,11 +86,11 @@ class Futures:
         return True
 
     def seems_lost(self, world: World) -> bool:
-        """Whether the promise breaks in each of :data:`DRAWN` random futures."""
+        """Return whether all of :data:`DRAWN` random continuations violate the property."""
         return all(self.breaks(world) for _ in range(DRAWN))
 
     def is_fatal(self, world: World, step: Step) -> bool:
-        """Whether the promise is lost by a step however long it waits for the other nodes."""
+        """Return whether ``step`` makes a violation unavoidable, however long it is delayed while other nodes run."""
         world = world._replace(left=NO_MORE)
         waiting, seen = [world], {world}
         while waiting:
@@ -101,7 +109,7 @@ class Futures:
         return True
 
     def _breaks_late(self, world: World, step: Step) -> bool:
-        """Whether the promise breaks in a random order in which a step waits for some of the others."""
+        """Return whether one random execution, in which other nodes run before ``step``, violates the property."""
         while (other := self._rng.choice([None, *self._others(world, step.node)])) is not None:
             following = self.after(world, other)
             if following is None:
@@ -111,20 +119,20 @@ class Futures:
         return after is None or self.breaks(after)
 
     def _others(self, world: World, node: int) -> list[Step]:
-        """What can happen on all nodes but one. Clients ask when nothing is under way to the others."""
+        """Return the enabled steps of all nodes except ``node``. Client requests count only if there are no others."""
         others = [step for step in self.steps(world) if step.node != node]
         if others:
             return others
         return [step for step in self.rules.steps(world) if step.kind == "request" and step.node != node]
 
     def is_over(self) -> bool:
-        """Whether a limit was reached."""
+        """Return whether the limit on states or time has been reached."""
         if self.worlds % LOOK_EACH == 0 and time.monotonic() > self.end_s:
             self.worlds = self.worlds_max
         return self.worlds >= self.worlds_max
 
     def breaks(self, world: World) -> bool:
-        """Whether the promise breaks in one random future."""
+        """Run one random fault-free continuation, and return whether it violates the property."""
         world = world._replace(left=NO_MORE)
         for _ in range(STEPS_MAX):
             steps = self.steps(world)
@@ -137,11 +145,11 @@ class Futures:
         return False
 
     def steps(self, world: World) -> list[Step]:
-        """What can happen next in a quiet future."""
+        """Return the steps that a fault-free continuation can take from ``world``."""
         return [step for step in self.rules.steps(world) if step.kind != "request"]
 
     def after(self, world: World, step: Step) -> World | None:
-        """None if this breaks the promise."""
+        """Return the global state that follows ``step``, or None if the step violates the property."""
         try:
             after = self.rules.after(world, step)
         except Broken:
@@ -149,7 +157,7 @@ class Futures:
         return None if self.is_broken(after) else after
 
     def is_broken(self, world: World) -> bool:
-        """Whether the nodes' objects break the invariant."""
+        """Return whether the nodes' objects in ``world`` violate the invariant."""
         if self.always is None:
             return False
         if world.nodes not in self._judged:
@@ -157,7 +165,7 @@ class Futures:
         return self._judged[world.nodes]
 
     def _is_stuck(self, world: World) -> bool:
-        """Whether a request waits that the nodes could answer, where nothing is left that could bring the answer."""
+        """Return whether a final state has a request that should have been answered, with no timer left to do so."""
         states = [self.rules.nodes.states[number] for number in world.nodes]
         return (
             self.answers

@@ -1,7 +1,7 @@
-"""Which attribute grows, when a search does not end.
+"""Finds the attribute that grows without bound, to explain why a search does not terminate.
 
-A search goes through all short runs before the longer ones, so that nothing in it has grown much when it is stopped.
-One long run shows better what has no bound.
+A search visits short executions before long ones, so no attribute has grown much by the time that it is stopped. One
+long random execution shows unbounded growth more clearly.
 """
 
 from __future__ import annotations
@@ -16,20 +16,23 @@ from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack
 
 STEPS: Final = 600
-"""Of the long run."""
+"""The number of steps in the random execution that is used to detect growth."""
 
 FACTOR: Final = 1.3
-"""A growing attribute is so much larger at the end than in the middle."""
+"""An attribute counts as growing if its final size exceeds its size halfway through the execution by this factor."""
 
 SIZE: Final = 20
-"""What stays below this does not grow without bound."""
+"""An attribute whose final size is below this threshold is not reported as unbounded."""
 
 DEPTH: Final = 3
-"""Of objects that hold others."""
+"""The number of levels of nested objects whose attributes are inspected."""
 
 
 def growing_attribute(rules: Rules) -> str:
-    """The attribute that grows most in a long run, in words; empty when none does."""
+    """Describe the attribute that grows most in a long random execution, or return "" if nothing grows.
+
+    If no attribute grows but the protocol keeps producing new messages, describe one of those instead.
+    """
     rng, world = random.Random(1), rules.first()
     middle: dict[tuple[str, str], float] = {}
     messages = 0
@@ -37,28 +40,28 @@ def growing_attribute(rules: Rules) -> str:
         steps = list(rules.steps(world))
         if not steps:
             break
-        # New messages lead further than old ones, which can arrive again.
+        # Prefer newer messages: old ones can be delivered again and again without making progress.
         step = max(rng.choices(steps, k=2), key=lambda step: step.what if step.kind == "message" else 0)
         try:
             world = rules.after(world, step)
         except Broken:
             break
         if number == STEPS // 2:
-            middle = {place: size for place, (size, _) in _sizes(rules.apps(world.nodes)).items()}
+            middle = {key: size for key, (size, _) in _sizes(rules.apps(world.nodes)).items()}
             messages = len(rules.nodes.messages)
-    found = [
-        (size / max(middle[place], 1.0), f"{place[1]} grows, on {place[0]} to {what} in {STEPS} steps")
-        for place, (size, what) in _sizes(rules.apps(world.nodes)).items()
-        if place in middle and size >= SIZE and size > FACTOR * middle[place]
+    candidates = [
+        (size / max(middle[key], 1.0), f"{key[1]} grows, on {key[0]} to {size_text} in {STEPS} steps")
+        for key, (size, size_text) in _sizes(rules.apps(world.nodes)).items()
+        if key in middle and size >= SIZE and size > FACTOR * middle[key]
     ]
-    if not found and messages and len(rules.nodes.messages) - messages >= SIZE:
+    if not candidates and messages and len(rules.nodes.messages) - messages >= SIZE:
         latest = text_of(unpack(rules.nodes.messages[-1].data))
         return f"no attribute grows, but its messages are always new ones, such as {latest}"
-    return max(found, default=(0.0, ""), key=lambda one: one[0])[1]
+    return max(candidates, default=(0.0, ""), key=lambda one: one[0])[1]
 
 
 def _sizes(apps: dict[str, Any]) -> dict[tuple[str, str], tuple[float, str]]:
-    """Node and attribute -> its size, also in words."""
+    """Return the size of each measurable attribute, as a number and as text, keyed by (node, attribute)."""
     return {
         (name, attribute): size
         for name, app in apps.items()
@@ -68,7 +71,7 @@ def _sizes(apps: dict[str, Any]) -> dict[tuple[str, str], tuple[float, str]]:
 
 
 def _attributes(path: str, holder: Any, depth: int) -> Iterator[tuple[str, Any]]:
-    """Those of an object, and of the objects that it holds."""
+    """Yield the dotted path and the value of each attribute of ``holder`` and of the objects nested in it."""
     for name, value in getattr(holder, "__dict__", {}).items():
         yield f"{path}.{name}", value
         if depth < DEPTH and not isinstance(value, type | ModuleType):
@@ -87,7 +90,7 @@ def _size(value: Any) -> tuple[float, str] | None:
 
 
 def _entries(value: Any, depth: int) -> int:
-    """Values in a container, and in those that it holds."""
+    """Count the items in a container, including those of nested containers."""
     if depth < 4 and isinstance(value, dict | list | tuple | set | frozenset):
         return sum(1 + _entries(item, depth + 1) for item in (value.values() if isinstance(value, dict) else value))
     return len(value) if isinstance(value, Sized) and not isinstance(value, str | bytes) else 0

@@ -1,8 +1,11 @@
-"""Judges a run step by step: what a check remembers of it is a small value, so that equal runs are one.
+"""Monitors ("judges") that check a property incrementally, one step of an execution at a time.
 
-For a history of requests, this is the set of all sequential explanations that are still possible: the state of the
-object and, in order, the requests that have taken effect in it and wait for their answer (Lowe: "Testing for
-linearizability", 2017). When an answer arrives, only explanations that fit it remain; a run is wrong when none does.
+A monitor's state is a small hashable value, so the search can merge executions that are equivalent for the property.
+
+For linearizability, that state is the set of all linearizations ("explanations") that are still possible. Each consists
+of the model's state and, in order, the requests that have taken effect but still await their reply (Lowe: "Testing for
+linearizability", 2017). When a reply arrives, only the linearizations that agree with it remain. The property is
+violated when none is left.
 """
 
 from __future__ import annotations
@@ -22,11 +25,11 @@ from gostore.core.errors import BadRequest
 from gostore.protocol.values import short, unpack
 
 WAITS: Final = "waits for the answer to"
-"""What is said of a request that never gets one."""
+"""The phrase that a violation message uses for a request that never gets a reply."""
 
 
 class Ask(NamedTuple):
-    """A request that a client makes. ``node``: its place."""
+    """A request that a client sends during a search. ``node`` is the index of the node that receives it."""
 
     client: str
     node: int
@@ -35,15 +38,16 @@ class Ask(NamedTuple):
 
 
 class Rejection(str):
-    """What a judge returns instead of its next value."""
+    """The description of a violation, which a monitor returns in place of its next state."""
 
     __slots__ = ()
 
 
 class Judge:
-    """Finds nothing wrong; subclasses check something.
+    """The base class of property monitors. By itself, it accepts every execution.
 
-    ``waiting``: the requests that are under way. The first two methods return the next value, or what is wrong.
+    ``first`` is the initial monitor state. :meth:`replied` and :meth:`delivered` take the current state, ``known``, and
+    return the next one or a :class:`Rejection`. ``waiting`` lists the requests that are in flight.
     """
 
     first: Any = None
@@ -55,25 +59,30 @@ class Judge:
         return known
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        """What is wrong when nothing more can happen."""
+        """Return the violation, or "", for an execution in which no further step is possible."""
         return ""
 
 
 class Explanation(NamedTuple):
-    """The state of an object, and what has taken effect after it: requests that wait for their answer, by number, and
-    between them the calls whose answer is known."""
+    """One possible linearization of a history: a model state, and the operations that took effect after that state.
+
+    In ``after``, a request that still awaits its reply is a number, and one whose reply is known is a ``Call``.
+    """
 
     state: State
     after: tuple[int | Call, ...]
 
 
 class Requests(Judge):
-    """Whether the answers are those of a lock, a queue, ... ``asks``: by their numbers."""
+    """Monitors whether the replies to clients are linearizable for a model such as a lock or a queue.
+
+    ``asks`` maps request numbers to requests.
+    """
 
     def __init__(self, model: str | OwnModel, asks: Mapping[int, Ask]) -> None:
         self._model: Model = model_named(model) if isinstance(model, str) else model
         firsts = [self._model]
-        if isinstance(self._model, Showing):  # it may begin with any empty value, as for `gs.check`
+        if isinstance(self._model, Showing):  # the initial value may be any empty value, as in `gs.check`
             firsts += [beginning(self._model, value) for value in EMPTY]
         self._firsts = frozenset(Explanation(first.initial, ()) for first in firsts)
         self._asks = asks
@@ -81,16 +90,16 @@ class Requests(Judge):
         self._open = {number: self._model.call(operation) for number, operation in self._operations.items()}
         self._answers: dict[tuple[int, bool, bytes], Call | None] = {}
         self.first = ()
-        """For each key: its name, and all explanations."""
+        """The initial monitor state. A state pairs each key that has been used with its possible linearizations."""
 
     def _call(self, request: int, ok: bool, data: bytes) -> Call | None:
-        """With its answer; None when it did not happen."""
+        """Return the model's call for a request with this reply, or None if the request failed and had no effect."""
         if (request, ok, data) not in self._answers:
-            told = None
+            call = None
             if ok:
                 operation = replace(self._operations[request], outcome=Outcome.OK, result=unpack(data))
-                told = self._model.call(operation)
-            self._answers[request, ok, data] = told
+                call = self._model.call(operation)
+            self._answers[request, ok, data] = call
         return self._answers[request, ok, data]
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
@@ -98,42 +107,42 @@ class Requests(Judge):
             return known
         call = self._call(request, ok, data)
         key = repr(self._operations[request].key)
-        held = dict(known)
-        explanations = held.get(key, self._firsts)
+        by_key = dict(known)
+        explanations = by_key.get(key, self._firsts)
         others = tuple(other for other in waiting if other != request and other in self._operations
                        and repr(self._operations[other].key) == key)  # fmt: skip
-        found: set[Explanation] = set()
+        remaining: set[Explanation] = set()
         for explanation in explanations:
-            found.update(self._fitting(explanation, request, call, others))
-        if not found:
+            remaining.update(self._fitting(explanation, request, call, others))
+        if not remaining:
             ask = self._asks[request]
             answer = short(unpack(data)) if ok else "refused"
             return Rejection(f"the answer to {ask.client}'s {ask.kind}, {answer}, fits no order of the requests")
-        held[key] = frozenset(found)
-        return tuple(sorted(held.items()))
+        by_key[key] = frozenset(remaining)
+        return tuple(sorted(by_key.items()))
 
     def _fitting(
         self, explanation: Explanation, request: int, call: Call | None, others: tuple[int, ...]
     ) -> Iterator[Explanation]:
         state, after = explanation
-        if call is None:  # refused: it has no effect
+        if call is None:  # the request failed, so it must have had no effect
             if request not in after:
                 yield explanation
             return
         if request in after:
-            place = after.index(request)
-            found = self._settled(state, (*after[:place], call, *after[place + 1 :]))
-            if found is not None:
-                yield found
+            index = after.index(request)
+            settled = self._settled(state, (*after[:index], call, *after[index + 1 :]))
+            if settled is not None:
+                yield settled
             return
-        # It takes effect now, after any others that may have done so before.
-        ways = [after]
-        while ways:
-            way = ways.pop()
-            found = self._settled(state, (*way, call))
-            if found is not None:
-                yield found
-            ways += [(*way, other) for other in others if other not in way and self._runs(state, (*way, other))]
+        # The request takes effect now, possibly after any sequence of other pending requests.
+        orders = [after]
+        while orders:
+            order = orders.pop()
+            settled = self._settled(state, (*order, call))
+            if settled is not None:
+                yield settled
+            orders += [(*order, other) for other in others if other not in order and self._runs(state, (*order, other))]
 
     def _runs(self, state: State, after: tuple[int | Call, ...]) -> bool:
         for one in after:
@@ -143,23 +152,23 @@ class Requests(Judge):
         return True
 
     def _settled(self, state: State, after: tuple[int | Call, ...]) -> Explanation | None:
-        """With all answers that are known up to the first request without one; None when they do not fit."""
+        """Return the linearization with its leading completed calls applied to ``state``; None if it is invalid."""
         if not self._runs(state, after):
             return None
-        known = 0
-        while known < len(after) and not isinstance(call := after[known], int):
+        applied = 0
+        while applied < len(after) and not isinstance(call := after[applied], int):
             state = self._model.step(state, call)
-            known += 1
-        return Explanation(state, after[known:])
+            applied += 1
+        return Explanation(state, after[applied:])
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        """A request that the object could answer, and that waits for ever."""
-        held = dict(known)
+        """Describe a pending request that the model would allow to complete, as it now waits for ever; else ""."""
+        by_key = dict(known)
         for request in waiting:
             if request not in self._operations:
                 continue
             key = repr(self._operations[request].key)
-            explanations = held.get(key, self._firsts)
+            explanations = by_key.get(key, self._firsts)
             if all(self._runs(state, (*after, request)) for state, after in explanations):
                 ask = self._asks[request]
                 return f"{ask.client} {WAITS} {ask.kind}, and nothing is under way that could bring it"
@@ -167,7 +176,7 @@ class Requests(Judge):
 
 
 def _operations(model: str | OwnModel, asks: Mapping[int, Ask]) -> dict[int, Operation]:
-    """Raises :class:`BadRequest` for a request that the model does not have."""
+    """Convert the requests to operations of ``model``, by number. Raises :class:`BadRequest` for an unknown one."""
     history = History(REQUESTS)
     for ask in asks.values():
         history.invoke(ask.client, ask.kind, None, {"node": ask.node, "args": list(ask.args)})
@@ -175,7 +184,7 @@ def _operations(model: str | OwnModel, asks: Mapping[int, Ask]) -> dict[int, Ope
 
 
 class Deliveries(Judge):
-    """Whether all nodes deliver in one order, the same values, or each value once."""
+    """Monitors a property of deliveries: total order, agreement, no duplicates, or a user-defined check."""
 
     first: Any = ()
 
@@ -186,19 +195,19 @@ class Deliveries(Judge):
         self._judged: dict[Any, str] = {}
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
-        held = dict(known)
-        held[node] = (*held.get(node, ()), data)
-        found = tuple(sorted(held.items()))
-        return found if self._late else Rejection(self._judge(found)) if self._judge(found) else found
+        per_node = dict(known)
+        per_node[node] = (*per_node.get(node, ()), data)
+        updated = tuple(sorted(per_node.items()))
+        return updated if self._late else Rejection(self._judge(updated)) if self._judge(updated) else updated
 
     def _judge(self, known: Any) -> str:
         if known not in self._judged:
-            delivered = [_Delivery(self._names[node], unpack(data)) for node, own in known for data in own]
+            delivered = [_Delivery(self._names[node], unpack(data)) for node, values in known for data in values]
             if isinstance(self._check, Delivered):
                 self._judged[known] = self._check(delivered)
             else:
-                wrong = CHECKS[self._check](delivered)
-                self._judged[known] = wrong.text if wrong else ""
+                violation = CHECKS[self._check](delivered)
+                self._judged[known] = violation.text if violation else ""
         return self._judged[known]
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
@@ -207,12 +216,15 @@ class Deliveries(Judge):
 
 @dataclass(frozen=True, slots=True)
 class Delivered:
-    """A check of one's own: ``function`` receives what each node has delivered, and returns what is wrong, or None."""
+    """A user-defined check of deliveries.
+
+    ``function`` receives the values that each node has delivered, and returns a description of the violation or None.
+    """
 
     function: Callable[[Mapping[str, list[Any]]], str | None]
 
     def __call__(self, deliveries: Iterable[Any]) -> str:
-        """``deliveries``: with ``node`` and ``value``, in their order."""
+        """Return the violation in ``deliveries``, or "". They are in order, and each has a ``node`` and a ``value``."""
         nodes = by_node(deliveries)
         return self.function({node: [delivery.value for delivery in own] for node, own in nodes.items()}) or ""
 
@@ -228,7 +240,7 @@ Check = str | OwnModel | Delivered
 
 
 def judge_of(check: Check | None, asks: Mapping[int, Ask], names: list[str]) -> Judge:
-    """Raises :class:`BadRequest` for a check that there is not."""
+    """Create the monitor for ``check``. Raises :class:`BadRequest` if there is no check of that name."""
     if check is None:
         return Judge()
     if isinstance(check, OwnModel):
@@ -237,4 +249,4 @@ def judge_of(check: Check | None, asks: Mapping[int, Ask], names: list[str]) -> 
         return Deliveries(check, names)
     if check in NAMES:
         return Requests(check, asks)
-    raise BadRequest(f"check = {check!r}: there are {', '.join((*NAMES, *CHECKS))}, and functions")
+    raise BadRequest(f"check = {check!r}: expected a function or one of {', '.join((*NAMES, *CHECKS))}")

@@ -1,4 +1,4 @@
-"""In which line of the class a callback did what others see of it."""
+"""Finds the source lines at which a callback sends, saves, replies and delivers."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from gostore.protocol.node import Core, Me, Request
 
 
 class Act(NamedTuple):
-    """``kind``: ``send``, ``save``, ``reply`` or ``deliver``. ``line``: of the source; 0 if it was not in the class.
+    """One effect of a callback, and the source line that caused it.
 
-    Of a save it is the line with ``me.save``, as that says what is kept. Of all others it is the line of the callback,
-    which says why: ``self.lead()`` says more than the loop in it that sends to all.
+    ``kind`` is ``send``, ``save``, ``reply`` or ``deliver``. ``line`` is 0 if the call did not come from the user's
+    source. For a save, it is the line that calls ``me.save``, which shows what is persisted. For the other kinds it is
+    the line in the callback itself, which shows the reason: ``self.lead()`` is more informative than the loop inside it
+    that sends to all peers.
     """
 
     kind: str
@@ -30,26 +32,26 @@ _ACTS: Final[dict[CodeType, str]] = {
 
 
 def acts_in(callback: Callable[[], object], filename: str) -> list[Act]:
-    """What ``callback`` does, in order, while it runs once more. ``filename``: of the class's code."""
-    found: list[Act] = []
+    """Run ``callback`` under a tracer and return its effects in order. ``filename`` identifies the user's source."""
+    acts: list[Act] = []
 
     def look(frame: FrameType, event: str, _: Any) -> None:
         if event == "call" and frame.f_code in _ACTS:
             kind = _ACTS[frame.f_code]
             lines = _lines_above(frame, filename)
-            found.append(Act(kind, (lines[0] if kind == "save" else lines[-1]) if lines else 0))
+            acts.append(Act(kind, (lines[0] if kind == "save" else lines[-1]) if lines else 0))
 
-    before = sys.gettrace()
+    previous_tracer = sys.gettrace()
     sys.settrace(look)
     try:
         callback()
     finally:
-        sys.settrace(before)
-    return found
+        sys.settrace(previous_tracer)
+    return acts
 
 
 def _lines_above(frame: FrameType, filename: str) -> list[int]:
-    """Of the class, from the innermost call outwards."""
+    """Return the line numbers of the calling frames that belong to ``filename``, innermost first."""
     lines = []
     caller = frame.f_back
     while caller is not None:

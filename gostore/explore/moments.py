@@ -1,8 +1,8 @@
-"""When was it too late in a recorded run? The same question as for a search, asked of moments instead of steps.
+"""Finds the turning point of a recorded run: the step after which a violation could no longer be avoided.
 
-A recorded run has clocks and random numbers of its own, so that its steps are not those of a search. But each of its
-moments can be the first one of a search (``start=``), and from there on :mod:`gostore.explore.futures` knows whether
-the promise can still be kept.
+A recorded run has its own clocks and random numbers, so its steps are not steps of the model checker. But the state
+after each step (a "moment") can be the initial state of a search (``start=``). From there,
+:mod:`gostore.explore.futures` decides whether the violation is still avoidable.
 """
 
 from __future__ import annotations
@@ -29,12 +29,14 @@ if TYPE_CHECKING:
     from gostore.explore.repeated import Repeated
 
 NEAR: Final = 40
-"""Moments before the failure that are looked at one after the other. Of the earlier ones the middle is taken, and so
-on: each takes a run of its own."""
+"""The number of steps before the violation that are examined one by one.
+
+Earlier steps are bisected, because examining a step needs a separate replay.
+"""
 
 
 class Moments:
-    """Those of a run with a failure. ``check`` or ``always``: what it breaks."""
+    """Searches the steps of a recorded run for its turning point. The run violates ``check`` or ``always``."""
 
     def __init__(
         self, repeated: Repeated, programs: Mapping[str, Runnable], check: Any, always: Invariant | None,
@@ -46,36 +48,36 @@ class Moments:
         self.complete = True
 
     def first_lost(self, last: int) -> int:
-        """After how many steps it was too late; the promise broke in step ``last``."""
-        begun = 1 + max(
-            place for place, step in enumerate(self._repeated.steps) if step.kind == BEGUN and step.what[0] == 1
+        """Return the number of steps after which the violation, which occurs in step ``last``, became unavoidable."""
+        all_started = 1 + max(
+            index for index, step in enumerate(self._repeated.steps) if step.kind == BEGUN and step.what[0] == 1
         )
-        kept = last - 1
-        while kept > begun and last - kept <= NEAR and self._is_lost(kept):
-            kept -= 1
-        if last - kept <= NEAR:
-            return kept + 1
-        low, high = begun, kept
+        avoidable = last - 1
+        while avoidable > all_started and last - avoidable <= NEAR and self._is_lost(avoidable):
+            avoidable -= 1
+        if last - avoidable <= NEAR:
+            return avoidable + 1
+        low, high = all_started, avoidable
         while high - low > 1:
             middle = (low + high) // 2
             low, high = (low, middle) if self._is_lost(middle) else (middle, high)
         return high
 
     def first_fatal(self, first: int, last: int) -> int:
-        """The first step from there on that loses the promise however long it waits for the others; else the last."""
+        """Return the first step from ``first`` on that causes the violation however long it is delayed, or ``last``."""
         for number in range(first, min(last, first + NEAR)):
             if self._is_lost(number - 1, self._repeated.steps[number - 1]):
                 return number
         return last
 
     def _is_lost(self, moment: int, given: RecordedStep | None = None) -> bool:
-        """Whether the promise is lost at a moment, or by what a node is given next."""
-        found = self._setup(moment)
-        if found is None:
+        """Return whether the violation is unavoidable after ``moment`` steps or, with ``given``, after that input."""
+        config = self._setup(moment)
+        if config is None:
             return True
 
         def look() -> bool:
-            rules = found.rules(NETWORKS_OF[found.channels], Budget(timers=1))
+            rules = config.rules(NETWORKS_OF[config.channels], Budget(timers=1))
             world = rules.first()
             futures = Futures(rules, self._always, False, self._worlds_max, self._end_s)
             if given is None:
@@ -88,27 +90,30 @@ class Moments:
             self.complete = self.complete and not (lost and futures.is_over())
             return lost
 
-        return found.settled(look)
+        return config.settled(look)
 
     def _setup(self, moment: int) -> Setup | None:
-        """The search that begins at a moment; None if the promise is broken there. Clients ask on as in the run."""
+        """Return the setup of a search that starts after ``moment`` steps, or None if the property is violated there.
+
+        Its clients send the requests that they sent later in the recording.
+        """
         cluster = self._repeated.at(moment).cluster
         asks: dict[str, list[Any]] = {}
-        for asked in self._repeated.recording.asked:
-            if asked.invoked_s > cluster.sim.now and asked.process.partition("/")[0] == asked.node:
-                asks.setdefault(asked.process, []).append((asked.kind, *unpack(asked.args)))
+        for request in self._repeated.recording.asked:
+            if request.invoked_s > cluster.sim.now and request.process.partition("/")[0] == request.node:
+                asks.setdefault(request.process, []).append((request.kind, *unpack(request.args)))
         first = next(iter(self._programs.values()))
         try:
             return setup(
                 first, len(self._programs), ask=asks, check=self._judge, others=dict(self._programs),
                 channels=cluster.channels, start=cluster,
             )  # fmt: skip
-        except ConfigError:  # its answers or deliveries are wrong already
+        except ConfigError:  # the replies or deliveries so far already violate the property
             return None
 
 
 def _step_of(rules: Rules, world: World, given: RecordedStep) -> Step | None:
-    """What a node was given, as a step of a search from the moment before."""
+    """Return the model checker's step in ``world`` for a recorded message delivery or timer expiry, or None."""
     names, messages = rules.nodes.names, rules.nodes.messages
     for step in rules.steps(world):
         if names[step.node] != given.node or step.cut:
@@ -126,7 +131,7 @@ def turning_point_of(
     repeated: Repeated, programs: Mapping[str, Runnable], check: Any, always: Invariant | None, worlds_max: int,
     limit_s: float,
 ) -> TurningPoint:  # fmt: skip
-    """Raises :class:`BadRequest` if nothing is wrong in the run."""
+    """Find the turning point of a replayed recording. Raises :class:`BadRequest` if the run has no violation."""
     last = repeated.broken_at
     if not last or not repeated.violation:
         raise BadRequest("nothing is wrong in this run, as far as this check can tell: name another check")
@@ -134,9 +139,9 @@ def turning_point_of(
     step = moments.first_lost(last)
     if repeated.steps[step - 1].kind == REQUEST:
         step = moments.first_fatal(step, last)
-    given = repeated.steps[step - 1]
+    recorded = repeated.steps[step - 1]
     return TurningPoint(
-        step, given.node, str(given), text_of(unpack(given.what[2])) if given.kind == MESSAGE else "", 0, "",
-        last - step, repeated.violation.partition("\n")[0], moments.complete,
+        step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
+        0, "", last - step, repeated.violation.partition("\n")[0], moments.complete,
         1.0 if moments.complete else share_interval([1.0], DRAWN)[1], repeated.space_time,
     )  # fmt: skip

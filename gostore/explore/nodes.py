@@ -1,15 +1,15 @@
-"""Runs the callbacks of a protocol class, each one once.
+"""The memoized transition function of the nodes: each callback runs only once for a given state and event.
 
-What a callback does depends only on the state of its node and on the event. So node states and messages are numbered,
-and :meth:`Nodes.after` remembers what followed. A search over all orders then consists of look-ups; the student's code
-runs a few thousand times for millions of steps.
+The effect of a callback depends only on its node's state and on the event. Node states and messages are therefore
+numbered, and :meth:`Nodes.after` caches each outcome. A search then consists mostly of lookups: the student's code runs
+a few thousand times for millions of steps.
 
-**Saves.** A save is on the disk before anything that follows it leaves the node, as in every cluster. So the only
-moment that a crash can add to those between callbacks is the one before the disk has the value. :attr:`Outcome.cuts`
-has what happens then: the node has sent what stood before the save, and starts again with what was on its disk.
+**Saves.** As in every cluster, a save is on disk before any later action leaves the node. The only crash point within a
+callback is therefore the moment before a saved value reaches the disk. :attr:`Outcome.cuts` holds the outcomes of such
+crashes: the node has sent the messages that preceded the save, and restarts with the previous value on its disk.
 
-**Timers** have no time here, but an order: one that was set earlier with the same or a shorter time fires first. When
-one fires, at least its time has passed for the others of its node.
+**Timers** have no absolute expiry time here, only an order: a timer that was set earlier with the same or a shorter
+duration fires first. When a timer fires, at least its duration has elapsed for the other timers of its node.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ if TYPE_CHECKING:
     from gostore.sim.world import SimNode
 
 CUTS_MAX: Final = 4
-"""Saves of one callback before each of which a crash is tried."""
+"""The maximum number of saves in one callback for which the search tries a crash just before the save."""
 
 
 class TooMany(Exception):
-    """The classes were called more often than :attr:`Nodes.callbacks_max` allows."""
+    """Raised when the search would run more callbacks than :attr:`Nodes.callbacks_max` allows."""
 
 
 class Event(NamedTuple):
-    """What happens to a node. ``kind``: ``message``, ``timer``, ``request``, ``crash`` or ``start``.
+    """An input to one node. ``kind`` is ``message``, ``timer``, ``request``, ``crash`` or ``start``.
 
-    ``what``: the number of the message or of the request, or the name of the timer.
+    ``what`` is the number of the message or request, or the name of the timer.
     """
 
     kind: str
@@ -52,7 +52,7 @@ _START: Final = Event("start")
 
 
 class Message(NamedTuple):
-    """``copy``: tells equal messages apart that are under way at the same time."""
+    """A message between two nodes, given by index. ``copy`` distinguishes equal messages in flight at once."""
 
     sender: int
     to: int
@@ -62,7 +62,7 @@ class Message(NamedTuple):
 
 
 class Told(NamedTuple):
-    """What others than nodes see of a callback: replies (request, ok, value) and deliveries."""
+    """The effects of a callback that clients and the application see: replies (request, ok, value) and deliveries."""
 
     replies: tuple[tuple[int, bool, bytes], ...] = ()
     delivered: tuple[bytes, ...] = ()
@@ -73,9 +73,9 @@ NOTHING: Final = Told()
 
 @dataclass(slots=True, eq=False)
 class Outcome:
-    """What a callback did. ``state``: the node's next one. ``sent``: numbers of messages, in order.
+    """The result of one event at one node: its next ``state``, the numbers of the messages ``sent``, and other effects.
 
-    ``cuts``: what would have happened had the node lost its power before its first save was on the disk, its second...
+    ``cuts[i]`` is the alternative outcome in which the node crashes just before the callback's save ``i`` is on disk.
     """
 
     state: int
@@ -88,9 +88,11 @@ class Outcome:
 
 @dataclass(slots=True, eq=False)
 class State:
-    """One state of one node. ``timers``: name and seconds that are left at most, in the order in which they were set.
+    """The local state of one node in the model: its object, timers, disk, incarnation and clock.
 
-    ``app``: the number of the user's object in its state; -1 while the node is down. ``clock_s``: of ``me.now()``.
+    ``app`` is the state number of the user's object, or -1 while the node is down. ``timers`` lists each timer's name
+    and an upper bound on its remaining seconds, in the order in which they were set. ``clock_s`` is the value of
+    ``me.now()``.
     """
 
     node: int
@@ -102,18 +104,19 @@ class State:
     view: Any = None
 
     def due(self) -> Iterator[int]:
-        """Places of the timers that can be the next to fire."""
+        """Yield the indexes of the timers that may fire next."""
         shortest = float("inf")
-        for place, (_, seconds) in enumerate(self.timers):
+        for index, (_, seconds) in enumerate(self.timers):
             if seconds < shortest:
                 shortest = seconds
-                yield place
+                yield index
 
 
 class Parts:
-    """What belongs to a node's state besides its attributes, timers and disk; :class:`Depends` adds to it.
+    """The optional parts of a node's state that the search tracks, in addition to attributes, timers and disk.
 
-    ``shared``: names of global variables ``("", name)`` and class attributes ``(class, name)`` that change.
+    Each :class:`Depends` adds a part. ``clock`` and ``life`` say whether the clock and the incarnation number are
+    tracked. ``shared`` names the global variables ``("", name)`` and class attributes ``(class, name)`` that change.
     """
 
     def __init__(self) -> None:
@@ -129,7 +132,11 @@ class Parts:
 
 
 class Nodes:
-    """``programs`` and ``names``: of each node. ``requests``: number -> kind and arguments."""
+    """Numbers the states and messages of all nodes, and memoizes the transitions between the states.
+
+    ``programs`` and ``names`` have one entry for each node. ``requests`` maps a request number to its kind and
+    arguments.
+    """
 
     def __init__(
         self,
@@ -150,44 +157,47 @@ class Nodes:
         self._parts = parts
         self._numbers: dict[Any, int] = {}
         self._message_numbers: dict[Message, int] = {}
-        self._others: dict[int, int] = {}
-        """Message -> its next copy."""
+        self._next_copies: dict[int, int] = {}
+        """Maps a message number to the number of its next copy."""
         self._known: dict[tuple[int, Event], Outcome] = {}
-        self._places = {name: place for place, name in enumerate(names)}
-        here = Apps(programs, self.answers, parts.shared, parts.clock)
-        elsewhere = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
+        self._indexes = {name: index for index, name in enumerate(names)}
+        local_apps = Apps(programs, self.answers, parts.shared, parts.clock)
+        remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, Elsewhere)}  # fmt: skip
-        self._apps: list[Callbacks] = [elsewhere.get(id(program), here) for program in programs]
+        self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
         parts.life = NAMES in parts.shared or any("life" in program.source.source for program in programs)
 
     # events
 
     def start(self, node: int) -> Outcome:
-        """The first start of a node."""
-        found = self._known.get((-1 - node, _START))
-        if found is None:
-            found = self._known[-1 - node, _START] = self._start(node, None, 1, 0.0)
-        return found
+        """Return the outcome of the first start of a node."""
+        outcome = self._known.get((-1 - node, _START))
+        if outcome is None:
+            outcome = self._known[-1 - node, _START] = self._start(node, None, 1, 0.0)
+        return outcome
 
     def adopt(self, node: int, driver: Driver) -> int:
-        """The state in which a node of a simulation is."""
+        """Copy the current state of a running simulated node into the model, and return its number."""
         core = driver.core
-        seen = _Seen(node, core.saved, driver.life, driver.timers_left(), core.clock())
-        return self._remember(seen, self._apps[node].adopt(node, core, seen.disk, driver.life))
+        effects = _Seen(node, core.saved, driver.life, driver.timers_left(), core.clock())
+        return self._remember(effects, self._apps[node].adopt(node, core, effects.disk, driver.life))
 
     def after(self, state: int, event: Event) -> Outcome:
-        """What a node does in this state when this happens. Raises :class:`Depends` and :class:`PolicyError`."""
-        found = self._known.get((state, event))
-        if found is None:
-            found = self._known[state, event] = self._run(state, event)
-        return found
+        """Return the outcome of ``event`` in the node state ``state``, running the callback only the first time.
+
+        Raises :class:`Depends` and :class:`PolicyError`.
+        """
+        outcome = self._known.get((state, event))
+        if outcome is None:
+            outcome = self._known[state, event] = self._run(state, event)
+        return outcome
 
     def down(self, node: int, machine: SimNode) -> int:
-        """The state of a node of a simulation that does not run."""
+        """Return the state number for a simulated node that is down, based on the contents of its disk."""
         return self._remember(_Seen(node, SavedValue(machine.disk).open(), machine.incarnation, [], 0.0), -1)
 
     def crash(self, state: int) -> int:
-        """The state of the node without power."""
+        """Return the number of the state that results when the node crashes in ``state``."""
         return self._remember(self.states[state], -1)
 
     def _run(self, number: int, event: Event) -> Outcome:
@@ -195,69 +205,72 @@ class Nodes:
         if event.kind == "start":
             return self._start(before.node, before.disk, before.life + 1, before.clock_s)
         assert before.app >= 0, "a node that is down gets no events"
-        seen = _Seen(before.node, before.disk, before.life, list(before.timers), before.clock_s)
-        args = self._given(seen, event)
+        effects = _Seen(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        args = self._arguments(effects, event)
         self._count()
-        ran = self._apps[before.node].run(before.app, before.disk, before.life, seen.clock_s, event.kind, *args)
-        if ran.app == before.app and event.kind == "message" and not any(ran.batches):
-            return Outcome(number, ())  # as most of the time
-        return self._perform(seen, ran)
+        result = self._apps[before.node].run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
+        if result.app == before.app and event.kind == "message" and not any(result.batches):
+            return Outcome(number, ())  # the common case: the message is ignored
+        return self._perform(effects, result)
 
     def _count(self) -> None:
         if self.callbacks >= self.callbacks_max:
             raise TooMany
         self.callbacks += 1
 
-    def _given(self, seen: _Seen, event: Event) -> tuple[Any, ...]:
-        """The arguments of the callback."""
+    def _arguments(self, effects: _Seen, event: Event) -> tuple[Any, ...]:
+        """Return the arguments of the callback for ``event``. For a timer, also remove it and advance the clock."""
         if event.kind == "message":
             message = self.messages[event.what]
             return self.names[message.sender], message.data
         if event.kind == "timer":
-            seen.fire(event.what)
+            effects.fire(event.what)
             return (event.what,)
         return event.what, *self._requests[event.what]
 
     def _start(self, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
         peers = tuple(name for name in self.names if name != self.names[node])
         self._count()
-        ran = self._apps[node].start(node, self.names[node], peers, life, disk, clock_s)
-        return self._perform(_Seen(node, disk, life, [], clock_s), ran)
+        result = self._apps[node].start(node, self.names[node], peers, life, disk, clock_s)
+        return self._perform(_Seen(node, disk, life, [], clock_s), result)
 
-    # what follows
+    # outcomes
 
-    def _perform(self, seen: _Seen, ran: Ran) -> Outcome:
-        """What comes of these actions. Saves are on the disk at once; ``cuts`` has what happens if they are not."""
+    def _perform(self, effects: _Seen, ran: Ran) -> Outcome:
+        """Turn a callback's actions into an :class:`Outcome`.
+
+        The main outcome assumes that every save reaches the disk; its ``cuts`` cover a crash before each save.
+        """
         cuts: list[Outcome] = []
         for batch in ran.batches:
             written = None
             for action in batch:
                 if isinstance(action, Send):
                     to, label, data = action
-                    seen.sent.append(self.number(Message(seen.node, self._places[to], label, data)))
+                    effects.sent.append(self.number(Message(effects.node, self._indexes[to], label, data)))
                 elif isinstance(action, Write):
                     written = action.data
                 else:
-                    seen.take(action)
+                    effects.take(action)
             if written is not None:
-                if len(cuts) < CUTS_MAX and seen.failed is None:
-                    cuts.append(seen.outcome(self._remember(seen, -1)))
-                seen.disk = written
-        return seen.outcome(self._remember(seen, ran.app), tuple(cuts))
+                if len(cuts) < CUTS_MAX and effects.failed is None:
+                    cuts.append(effects.outcome(self._remember(effects, -1)))
+                effects.disk = written
+        return effects.outcome(self._remember(effects, ran.app), tuple(cuts))
 
-    def _remember(self, seen: _Seen | State, app: int) -> int:
-        """The number of a state. ``app``: -1 without power."""
-        clock_s = seen.clock_s if self._parts.clock else 0.0
-        timers = tuple(seen.timers) if app >= 0 else ()
-        key = (seen.node, app, timers, seen.disk, clock_s, seen.life if self._parts.life else 0)
+    def _remember(self, effects: _Seen | State, app: int) -> int:
+        """Return the number of a node state, assigning one if it is new. ``app`` is -1 for a node that is down."""
+        clock_s = effects.clock_s if self._parts.clock else 0.0
+        timers = tuple(effects.timers) if app >= 0 else ()
+        key = (effects.node, app, timers, effects.disk, clock_s, effects.life if self._parts.life else 0)
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self.states)
-            self.states.append(State(seen.node, app, timers, seen.disk, seen.life, clock_s))
+            self.states.append(State(effects.node, app, timers, effects.disk, effects.life, clock_s))
         return number
 
     def number(self, message: Message) -> int:
-        """Of a message, which is new or known."""
+        """Return the number of ``message``, assigning one if the message is new."""
         number = self._message_numbers.get(message)
         if number is None:
             number = self._message_numbers[message] = len(self.messages)
@@ -265,42 +278,42 @@ class Nodes:
         return number
 
     def another(self, number: int) -> int:
-        """A further copy of a message that is under way already."""
-        found = self._others.get(number)
-        if found is None:
+        """Return the number of the next copy of a message, for use when an equal message is already in flight."""
+        next_copy = self._next_copies.get(number)
+        if next_copy is None:
             message = self.messages[number]
-            found = self._others[number] = self.number(message._replace(copy=message.copy + 1))
-        return found
+            next_copy = self._next_copies[number] = self.number(message._replace(copy=message.copy + 1))
+        return next_copy
 
     def original(self, number: int) -> int:
-        """The message of which this one is a copy."""
+        """Return the number of the first copy of the given message."""
         message = self.messages[number]
         return self.number(message._replace(copy=0)) if message.copy else number
 
-    # reading
+    # inspection
 
     def callbacks_run(self) -> Iterator[tuple[int, Event, Outcome]]:
-        """All that was asked for so far: the state before, what happened, and what followed."""
+        """Yield every transition computed so far as (state before, event, outcome)."""
         return ((state, event, outcome) for (state, event), outcome in list(self._known.items()))
 
     def acts(self, state: int, event: Event) -> list[Act]:
-        """In which lines of its class a node does what it does then. Empty if that runs in another process."""
+        """Return the effects of ``event`` in ``state`` with their source lines; empty if the class runs remotely."""
         before = self.states[state]
-        seen = _Seen(before.node, before.disk, before.life, list(before.timers), before.clock_s)
-        args = self._given(seen, event)
-        return self._apps[before.node].acts(before.app, before.disk, before.life, seen.clock_s, event.kind, *args)
+        effects = _Seen(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        args = self._arguments(effects, event)
+        return self._apps[before.node].acts(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
 
     def attributes(self, number: int) -> list[list[str]]:
-        """Names and short texts of what a node's object holds in this state; empty while the node is down."""
+        """Return the name and shortened value of each attribute in a node state; empty while the node is down."""
         state = self.states[number]
         return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.app >= 0 else []
 
     def source_of(self, node: int) -> PolicySource:
-        """The text of a node's class."""
+        """Return the source code of a node's class."""
         return self._programs[node].source
 
     def view(self, number: int) -> Any:
-        """The user's object in this state, to read; None while the node is down."""
+        """Return a copy of the user's object in a node state, for reading only; None while the node is down."""
         state = self.states[number]
         if state.view is None and state.app >= 0:
             state.view = self._apps[state.node].view(state.app, state.disk, state.life)
@@ -308,7 +321,7 @@ class Nodes:
 
 
 class _Seen:
-    """What a callback has done so far."""
+    """Accumulates the effects of a callback's actions while its :class:`Outcome` is built."""
 
     def __init__(
         self, node: int, disk: bytes | None, life: int, timers: list[tuple[Hashable, float]], clock_s: float
@@ -321,7 +334,7 @@ class _Seen:
         self.failed: Failed | None = None
 
     def fire(self, name: Hashable) -> None:
-        """A timer expires: at least its time has passed."""
+        """Remove an expired timer, and advance the clock and the other timers by its remaining time."""
         passed = next(seconds for timer, seconds in self.timers if timer == name)
         self.clock_s = round(self.clock_s + passed, 9)
         self.timers = [(timer, max(round(left - passed, 9), 0.0)) for timer, left in self.timers if timer != name]
@@ -342,5 +355,5 @@ class _Seen:
                 self.failed = action
 
     def outcome(self, state: int, cuts: tuple[Outcome, ...] = ()) -> Outcome:
-        told = Told(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
-        return Outcome(state, tuple(self.sent), told, tuple(self.notes), self.failed, cuts)
+        visible = Told(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
+        return Outcome(state, tuple(self.sent), visible, tuple(self.notes), self.failed, cuts)

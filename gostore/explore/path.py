@@ -1,7 +1,8 @@
-"""The steps of a failure as a text that others can repeat: a token.
+"""Encodes a counterexample as a replay token, and steps through, shortens and describes counterexamples.
 
-Numbers of messages and states belong to one search. In a token, a message is the j-th that its sender has sent, and a
-timer the i-th of those that are set. It holds names and numbers, and a hash of the classes, but never code.
+Message and state numbers are valid only within one search. A token therefore identifies a message as the j-th that its
+sender sent, and a timer as the i-th of its node's pending timers. It contains names, numbers and hashes of the classes,
+but never code.
 """
 
 from __future__ import annotations
@@ -31,12 +32,15 @@ TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
 _START: Final = Event("start")
 
 Told = tuple[str, int, Any, int]
-"""A step as a token has it: kind, node, what, cut."""
+"""A step in the search-independent form that a replay token stores: (kind, node, what, cut)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """``steps``: (kind, node, what, cut) as :meth:`Walk.told` makes them. ``what``: the sentence that was found."""
+    """The contents of a replay token: a counterexample and the configuration needed to reproduce it.
+
+    ``steps`` holds (kind, node, what, cut) tuples from :meth:`Walk.told`. ``what`` describes the violation.
+    """
 
     nodes: int
     channels: str
@@ -48,7 +52,7 @@ class Token:
     what: str
     kind: str
     classes: dict[str, str]
-    """Node -> hash of its class; ``""`` for all others."""
+    """Maps a node name to the hash of its class. The key ``""`` stands for all nodes that are not listed."""
 
     def __str__(self) -> str:
         asks = [[[ask.client, ask.node, ask.kind, enclosed(pack(ask.args))] for ask in client] for client in self.asks]
@@ -57,7 +61,7 @@ class Token:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Raises :class:`BadRequest` for a text that is no such token."""
+        """Decode a replay token. Raises :class:`BadRequest` if the text is too long, damaged or not such a token."""
         text = text.strip()
         if len(text) > TOKEN_SIZE_BYTES_MAX:
             raise BadRequest(f"a token has at most {TOKEN_SIZE_BYTES_MAX:,} characters; this one has {len(text):,}")
@@ -65,58 +69,61 @@ class Token:
             data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
             wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
             nodes, channels, network, answers, asks, check, steps, what, kind, classes = wire
-            made = tuple(tuple(Ask(a, b, c, tuple(disclosed(args))) for a, b, c, args in client) for client in asks)
-            walked = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
-            return cls(int(nodes), channels, network, answers, made, check, walked, what, kind, dict(classes))
+            requests = tuple(tuple(Ask(a, b, c, tuple(disclosed(args))) for a, b, c, args in client) for client in asks)
+            parsed_steps = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
+            return cls(int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes))
         except (ValueError, TypeError, msgpack.UnpackException) as error:
             raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
 
 
 def hash_of(program: Runnable) -> str:
-    """Of the text of a class, with all that it uses."""
+    """Return a short hash of the source code of a class, including the definitions that it uses."""
     return hashlib.sha256(program.source.source.encode()).hexdigest()[:16]
 
 
 class Walk:
-    """Goes through a world step by step, and translates between numbers and what a token says."""
+    """Executes steps one at a time from the initial state, and translates them to and from their form in a token."""
 
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
         self.world: World
-        with contextlib.suppress(Broken):  # wrong from the start: there is no world, and no step
+        with contextlib.suppress(Broken):  # the initial state already fails, so there is no state and no step
             self.world = rules.first()
         self.sent: list[list[int]] = rules.sent_before(getattr(self, "world", None))
-        """Of each node, the messages that it has sent, in order."""
+        """The numbers of the messages that each node has sent so far, in order."""
         self._arrived: set[tuple[int, int]] = set()
 
     def copy(self) -> Walk:
-        """The same moment, from which another step can be taken."""
-        found = copy.copy(self)
-        found.sent = [list(sent) for sent in self.sent]
-        found._arrived = set(self._arrived)
-        return found
+        """Return an independent copy of this walk, from which a different step can be taken."""
+        clone = copy.copy(self)
+        clone.sent = [list(sent) for sent in self.sent]
+        clone._arrived = set(self._arrived)
+        return clone
 
     def told(self, step: Step) -> Told:
-        """A step as a token has it."""
+        """Convert a step that is enabled in the current state to the form that a token stores."""
         what = step.what
         if step.kind in ("message", "double"):
             sender = self.rules.nodes.messages[what].sender
-            places = [place for place, number in enumerate(self.sent[sender]) if number == what]
-            new = [place for place in places if (sender, place) not in self._arrived]
-            what = [sender, (new or places)[0]]
+            indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
+            undelivered = [index for index in indexes if (sender, index) not in self._arrived]
+            what = [sender, (undelivered or indexes)[0]]
         elif step.kind == "timer":
             timers = self.rules.nodes.states[self.world.nodes[step.node]].timers
-            what = next(place for place, (name, _) in enumerate(timers) if name == what)
+            what = next(index for index, (name, _) in enumerate(timers) if name == what)
         return step.kind, step.node, what, step.cut
 
     def step_of(self, told: Told) -> Step:
-        """The step that a token means here. Raises :class:`BadRequest` when this world does not have it."""
+        """Convert a token's step to a :class:`Step` in the current state, and mark its message as delivered.
+
+        Raises :class:`BadRequest` if the message or timer does not exist.
+        """
         kind, node, what, cut = told
         try:
             if kind in ("message", "double"):
-                sender, place = what
-                self._arrived.add((sender, place))
-                what = self.sent[sender][place]
+                sender, index = what
+                self._arrived.add((sender, index))
+                what = self.sent[sender][index]
             elif kind == "timer":
                 what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
             return Step(kind, node, what, cut)
@@ -126,7 +133,7 @@ class Walk:
             ) from None
 
     def take(self, step: Step) -> None:
-        """Raises :class:`~gostore.explore.world.Broken`."""
+        """Execute ``step``. Raises :class:`~gostore.explore.world.Broken` if it causes a violation."""
         outcome = self.rules.outcome(self.world, step)
         shown = outcome.cuts[step.cut - 1] if step.cut else outcome
         self.sent[step.node] += shown.sent
@@ -135,7 +142,7 @@ class Walk:
         self.world = self.rules.after(self.world, step)
 
     def along(self, steps: Iterable[Step]) -> Iterator[Step]:
-        """Each of these steps before it is taken, up to the one that leads to what is wrong."""
+        """Yield each of ``steps`` and then execute it, stopping after a step that causes a violation."""
         for step in steps:
             yield step
             try:
@@ -145,24 +152,24 @@ class Walk:
 
 
 def tell(rules: Rules, steps: Iterable[Step]) -> tuple[Told, ...]:
-    """Steps as a token has them; the last one may lead to what is wrong."""
+    """Convert a sequence of steps to the form that a token stores. The last step may cause a violation."""
     walk = Walk(rules)
-    found = []
+    encoded = []
     for step in walk.along(steps):
-        found.append(walk.told(step))
-        walk.step_of(found[-1])
-    return tuple(found)
+        encoded.append(walk.told(step))
+        walk.step_of(encoded[-1])
+    return tuple(encoded)
 
 
 def follow(rules: Rules, steps: Iterable[Told]) -> None:
-    """Take the steps of a token, up to the one that leads to what is wrong."""
+    """Execute the steps of a token, stopping at the first violation."""
     walk = Walk(rules)
     for _ in walk.along(map(walk.step_of, steps)):
         pass
 
 
 def budget_of(steps: Iterable[Told]) -> Budget:
-    """What these steps use."""
+    """Return the budget of timers, crashes and duplicates that is sufficient for these steps."""
     steps = list(steps)
     kinds = [step[0] for step in steps]
     crashes = sum(kind in ("crash", "restart") for kind in kinds) + sum(bool(step[3]) for step in steps)
@@ -170,41 +177,41 @@ def budget_of(steps: Iterable[Told]) -> Budget:
 
 
 def shortened(rules: Rules, failure: Failure, always: Invariant | None) -> Failure:
-    """The same failure without the steps that it does not need."""
-    steps, place = list(failure.steps), 0
-    while place < len(steps):
-        fewer = _still_wrong(rules, [*steps[:place], *steps[place + 1 :]], failure, always)
+    """Shrink a counterexample by removing, one at a time, the steps that the violation does not need."""
+    steps, index = list(failure.steps), 0
+    while index < len(steps):
+        fewer = _still_wrong(rules, [*steps[:index], *steps[index + 1 :]], failure, always)
         if fewer is None:
-            place += 1
+            index += 1
         else:
-            steps, place = fewer, 0
+            steps, index = fewer, 0
     return Failure(failure.what, failure.kind, steps)
 
 
 def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Invariant | None) -> list[Step] | None:
-    """These steps up to the first violation, if they are possible and lead to one of the same kind."""
+    """Return ``steps`` up to the first violation, or None unless they are enabled and fail in the same way."""
     world = rules.first()
-    for place, step in enumerate(steps):
+    for index, step in enumerate(steps):
         if step not in set(rules.steps(world)):
             return None
         try:
             world = rules.after(world, step)
         except Broken as error:
-            return steps[: place + 1] if error.kind == failure.kind else None
+            return steps[: index + 1] if error.kind == failure.kind else None
         if failure.kind == "always" and always is not None and judged(always, rules.apps(world.nodes)):
-            return steps[: place + 1]
+            return steps[: index + 1]
     return steps if failure.kind == "waits" and rules.is_stuck(world) else None
 
 
 def texts_of(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
-    """Each step in words."""
+    """Yield a one-line description of each step, executing the steps from the initial state."""
     walk = Walk(rules)
     for step in walk.along(steps):
         yield text_of(rules, walk.world, step)
 
 
 def text_of(rules: Rules, world: World, step: Step) -> str:
-    """A step in words."""
+    """Return a one-line description of ``step``, which is taken in the global state ``world``."""
     names = rules.nodes.names
     name = names[step.node]
     match step.kind:

@@ -1,7 +1,7 @@
-"""The search without tricks: worlds as values, one after the other.
+"""The reference search: a breadth-first search of global states, without any reductions.
 
-For ordered channels, where a message cannot overtake another one, and no world covers another. Tests compare the faster
-searches with it.
+It is used for FIFO channels, where messages cannot be reordered and no state subsumes another. Tests compare the
+optimized searches with it.
 """
 
 from __future__ import annotations
@@ -11,7 +11,10 @@ from gostore.explore.world import Broken, Rules, Step, World
 
 
 class PlainSearch:
-    """As :class:`~gostore.explore.search.Search`. ``below``: only failures with fewer steps."""
+    """An unoptimized search with the same interface as :class:`~gostore.explore.search.Search`.
+
+    If ``below`` is given, it looks only for counterexamples with fewer steps than that.
+    """
 
     def __init__(self, rules: Rules, always: Invariant | None = None, *, below: int | None = None) -> None:
         self.rules = rules
@@ -22,9 +25,9 @@ class PlainSearch:
         self._below = below
         self._from: dict[World, tuple[World, Step] | None] = {}
         self._levels: list[list[World]] = [[] for _ in range(sum(rules.budget) + 1)]
-        self.level = self._place = 0
+        self.level = self._position = 0
         try:
-            self._arrive(rules.first(), None)
+            self._enqueue(rules.first(), None)
         except Broken as error:
             self.failure = Failure(str(error), error.kind, [])
 
@@ -33,15 +36,15 @@ class PlainSearch:
         return len(self._from)
 
     def advance(self, worlds: int) -> None:
-        """Search on until there are so many more, a failure, or no world is left."""
+        """Continue until ``worlds`` more states have been added, a violation is found, or the search is complete."""
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self.level]
-            if self._place < len(waiting):
-                self._search(waiting[self._place])
-                self._place += 1
+            if self._position < len(waiting):
+                self._search(waiting[self._position])
+                self._position += 1
             elif self.level < len(self._levels) - 1:
-                self.level, self._place = self.level + 1, 0
+                self.level, self._position = self.level + 1, 0
             else:
                 self.complete = True
 
@@ -56,24 +59,24 @@ class PlainSearch:
                 self.failure = Failure(str(error), error.kind, [*self._path(world), step])
                 return
             quiet = quiet and (after == world or step.kind in ("crash", "restart"))
-            self._arrive(after, (world, step))
+            self._enqueue(after, (world, step))
             if self.failure is not None:
                 return
         if quiet and self.rules.is_at_rest(world):
-            wrong = self.rules.clients.at_end(world.clients)
-            if wrong:
-                self.failure = Failure(wrong, "waits", self._path(world))
+            violation = self.rules.clients.at_end(world.clients)
+            if violation:
+                self.failure = Failure(violation, "waits", self._path(world))
 
-    def _arrive(self, world: World, came_from: tuple[World, Step] | None) -> None:
+    def _enqueue(self, world: World, came_from: tuple[World, Step] | None) -> None:
         if world in self._from:
             return
         self._from[world] = came_from
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
         self._levels[used].append(world)
         if self._always is not None and world.nodes not in self._judged:
-            self._judged[world.nodes] = wrong = judged(self._always, self.rules.apps(world.nodes))
-            if wrong:
-                self.failure = Failure(wrong, "always", self._path(world))
+            self._judged[world.nodes] = violation = judged(self._always, self.rules.apps(world.nodes))
+            if violation:
+                self.failure = Failure(violation, "always", self._path(world))
 
     def _path(self, world: World) -> list[Step]:
         steps: list[Step] = []

@@ -1,8 +1,8 @@
-"""Copies of an object whose attributes hold plain values, ten times as fast as those of ``gostore.explore.states``.
+"""A fast path for copying protocol objects, ten times as fast as :mod:`gostore.explore.states`.
 
-Most protocol classes hold numbers, texts, containers, their node and open requests. The pickler in C copies these
-without a call of Python for each part. It refuses all else: functions, classes and objects of the user's own module
-then get the complete treatment.
+Most protocol classes hold only numbers, strings, containers, their ``me`` and unanswered requests. The C pickler copies
+these without calling back into Python for each part. It rejects everything else, so states with functions, classes or
+instances from the user's own module fall back to the general implementation.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from gostore.explore.states import copied_as_usual, slots_of
 from gostore.protocol.node import Core, Me, Request
 
 REFUSED_MAX: Final = 20
-"""After so many refusals, an object is not tried again."""
+"""After this many failed attempts, the fast path is no longer tried for a node's object."""
 
 
 class _Refused(Exception):
-    """The pickler has met something that is no plain value."""
+    """Raised when the fast pickler meets a value that is not plain data."""
 
 
 class QuickCopies:
-    """Of one node's object. :meth:`freeze` returns None for a state that is not plain."""
+    """Makes fast copies of one node's protocol object. :meth:`freeze` returns None if the state is not plain data."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -35,43 +35,46 @@ class QuickCopies:
         self._pickler = pickle.Pickler(self._data, protocol=5)
         self._pickler.dispatch_table = _TABLE
         self._requests: tuple[str, ...] = ()
-        """Attributes that hold an open request, and nothing else does."""
+        """The attributes that each hold a request to which nothing else in the state refers."""
 
     def freeze(self) -> bytes | None:
         if self._left == 0 or type(self._core.app) is not self._cls:
             return None
-        held = vars(self._core.app).copy()
-        if held.get("me") is self._core.me:
-            held["me"] = None
-        elif "me" in held:
+        attributes = vars(self._core.app).copy()
+        if attributes.get("me") is self._core.me:
+            attributes["me"] = None
+        elif "me" in attributes:
             return None
         requests = []
         for name in self._requests:
-            value = held.get(name)
+            value = attributes.get(name)
             if type(value) is Request:
-                held[name] = None
+                attributes[name] = None
                 requests.append((name, value.number, value.kind, value.args, value.answered))
         if len(requests) > 1 and len({id(getattr(self._core.app, name)) for name, *_ in requests}) < len(requests):
-            return None  # two names for one request differ from two requests
-        _met[0] = 0
+            return None  # two references to one request differ from two equal requests
+        _requests_seen[0] = 0
         data, pickler = self._data, self._pickler
         data.seek(0)
         data.truncate()
         pickler.clear_memo()
         try:
-            pickler.dump((held, requests))
+            pickler.dump((attributes, requests))
         except MemoryError:
-            raise  # the search has taken it, not this value
-        except Exception:  # of any class that a user's object holds
+            raise  # the search has exhausted the memory; this value is not at fault
+        except Exception:  # any class inside the user's object may raise anything
             self._left -= 1
             return None
-        return self._again() if _met[0] else data.getvalue()
+        return self._refreeze() if _requests_seen[0] else data.getvalue()
 
-    def _again(self) -> bytes | None:
-        """The pickler has met requests, which takes long. Those that only attributes hold can do without it."""
-        held = {name: value for name, value in vars(self._core.app).items() if type(value) is Request}
-        if not self._requests and len(held) == _met[0] == len(set(map(id, held.values()))):
-            self._requests = tuple(held)
+    def _refreeze(self) -> bytes | None:
+        """Finish a :meth:`freeze` in which the pickler met requests, which are slow to pickle.
+
+        If only top-level attributes refer to them, remember these attributes and freeze again without pickling them.
+        """
+        requests = {name: value for name, value in vars(self._core.app).items() if type(value) is Request}
+        if not self._requests and len(requests) == _requests_seen[0] == len(set(map(id, requests.values()))):
+            self._requests = tuple(requests)
             return self.freeze()
         if self._requests:
             self._left = 0
@@ -79,20 +82,20 @@ class QuickCopies:
         return self._data.getvalue()
 
     def thaw(self, frozen: bytes, core: Core | None = None) -> Any:
-        """A new copy, for ``core`` if it is given."""
+        """Return a new copy of a frozen object, attached to ``core`` if given and otherwise to the original core."""
         core = _thawing[0] = core or self._core
-        held, requests = pickle.loads(frozen)  # noqa: S301 - made above
-        if "me" in held:
-            held["me"] = core.me
+        attributes, requests = pickle.loads(frozen)  # noqa: S301 - produced by freeze()
+        if "me" in attributes:
+            attributes["me"] = core.me
         for name, *request in requests:
-            held[name] = _request(*request)
+            attributes[name] = _request(*request)
         app = object.__new__(self._cls)
-        vars(app).update(held)
+        vars(app).update(attributes)
         return app
 
 
 def _is_usual(cls: type) -> bool:
-    """Whether an object of the class is its attributes, and nothing else."""
+    """Return whether ``__dict__`` fully describes an instance of ``cls``: no slots, ``__new__`` or pickling hooks."""
     return (
         "__new__" not in {name for base in cls.__mro__[:-1] for name in vars(base)}
         and copied_as_usual(cls)
@@ -103,21 +106,21 @@ def _is_usual(cls: type) -> bool:
 
 
 _thawing: Final[list[Any]] = [None]
-"""The core for which a copy is made now."""
+"""Holds the core to which the copy that is being unpickled belongs."""
 
-_met: Final = [0]
-"""How many requests the pickler has met."""
+_requests_seen: Final = [0]
+"""Holds the number of requests that the pickler has met during the current freeze."""
 
 
 def _reduced(value: Request) -> tuple[Any, ...]:
-    _met[0] += 1
+    _requests_seen[0] += 1
     return _request, (value.number, value.kind, value.args, value.answered)
 
 
 def _request(number: int, kind: str, args: tuple[Any, ...], answered: bool) -> Request:
-    made = Request(_thawing[0], number, kind, args)
-    made.answered = answered
-    return made
+    request = Request(_thawing[0], number, kind, args)
+    request.answered = answered
+    return request
 
 
 def _refuse(_: object) -> NoReturn:

@@ -1,11 +1,11 @@
-"""Repeats a recorded run in a simulated cluster: every node is given what it was given, at the same time.
+"""A simulated cluster that replays a recording: every node receives its recorded inputs at the recorded times.
 
-The cluster is a real simulation, with a history, deliveries, attributes and a diagram. What its nodes are given comes
-from the recording and not from the simulated network: :class:`RecordedCluster` keeps what they send, and the timers
-that they set, until the recorded step that brings it. Clocks and random numbers are those of the recording, too.
+The cluster is a regular simulation, with a history, deliveries, attributes and a diagram. The inputs of its nodes come
+from the recording instead of the simulated network: :class:`RecordedCluster` holds each message and timer until the
+recorded step that delivers or fires it. Clock readings and random numbers come from the recording too.
 
-While the class does what it did, each callback asks for the same actions: the recording has a sum of them. The first
-difference is where the runs part; see :attr:`.repeated.Repeated.parted`.
+As long as the class behaves as it did, each callback issues the same actions, which are compared with a recorded
+checksum. The first mismatch is where the replay diverges; see :attr:`gostore.explore.repeated.Repeated.parted`.
 """
 
 from __future__ import annotations
@@ -59,12 +59,12 @@ from gostore.usercode.clocks import EPOCH_S, Clock
 
 VIRTUAL_S_MAX: Final = 1e9
 MOMENT_S: Final = 1e-7
-"""Between two steps that were noted at the same time."""
+"""The virtual time inserted between two steps that were recorded with the same timestamp."""
 
 
 @dataclass(frozen=True, slots=True)
 class Parted:
-    """Where a repeated run parts from the recorded one. ``step``: its number; ``node``: which did something else."""
+    """The point at which a replay diverges from its recording: the ``step`` number, the ``node``, and a description."""
 
     step: int
     node: str
@@ -75,12 +75,12 @@ class Parted:
 
 
 class _Ended(Exception):
-    """The steps do not fit any more."""
+    """Raised to end a replay when the next recorded step cannot be executed."""
 
 
 @dataclass(slots=True, eq=False)
 class _Sent:
-    """A message that a node has sent in the repeated run."""
+    """A message that a node has sent during the replay, held until the recording delivers it."""
 
     to: str
     number: int
@@ -92,7 +92,7 @@ class _Sent:
 
 
 class _Given:
-    """A class whose nodes read the recorded clocks, random numbers and saved values."""
+    """Wraps a protocol so that its nodes get the recorded clock readings, random numbers and saved values."""
 
     def __init__(self, program: Runnable, cluster: Callable[[], RecordedCluster], names: tuple[str, ...]) -> None:
         self._program, self._cluster, self.names = program, cluster, names
@@ -102,14 +102,14 @@ class _Given:
         self, name: str, peers: tuple[str, ...], *, life: int, rng: Any, clock: Callable[[], float],
         saved: bytes | None, note: Callable[[str], None],
     ) -> Core:  # fmt: skip
-        """See :class:`~gostore.protocol.program.Runnable`."""
+        """Create a core from the recorded start or checkpoint; see :class:`~gostore.protocol.program.Runnable`."""
         cluster = self._cluster()
-        begun = cluster.begun.get(name)
-        if begun is None:
+        start_step = cluster.begun.get(name)
+        if start_step is None:
             return self._program.core(name, peers, life=life, rng=rng, clock=clock, saved=saved, note=note)
-        life, _, saved, state, facts, *copied = begun.what
+        life, _, saved, state, facts, *copied = start_step.what
         if saved is not None:
-            unpack(saved)  # the class will do so without looking how deep it is
+            unpack(saved)  # validate the nesting depth, because the protocol will decode it without that check
         core = self._program.core(
             name, peers, life=life, rng=rng if state is None else restored_state(state),
             clock=cluster.reads.clock(facts), saved=saved, note=note,
@@ -121,14 +121,14 @@ class _Given:
 
 
 class _Reads:
-    """What the class has read of clocks and the machine's entropy in the present callback."""
+    """Replays the values that the current callback read from clocks and from the machine's entropy source."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
         self.left: deque[Any] = deque()
         self._now_s = now_s
 
     def clock(self, facts: Mapping[str, Any]) -> Clock:
-        """``facts``: of the process that was recorded."""
+        """Return a clock that yields the recorded readings. ``facts`` describes the recorded process."""
 
         def read() -> float:
             return float(self._next(float, self._now_s))
@@ -136,10 +136,10 @@ class _Reads:
         return Clock(read, read if facts["virtual"] else None, facts["begun_s"], self._through)
 
     def _next(self, kind: type, otherwise: Callable[[], Any]) -> Any:
-        """A changed class may read more than the recorded one."""
+        """Return the next recorded value of type ``kind``, or ``otherwise()`` if a modified class reads more."""
         while self.left:
-            if type(found := self.left.popleft()) is kind:
-                return found
+            if type(value := self.left.popleft()) is kind:
+                return value
         return otherwise()
 
     def _through(self, function: Callable[[], Any]) -> Any:
@@ -153,7 +153,7 @@ class _Reads:
 
 
 class _HeldTimer:
-    """A timer that expires when the recording says so."""
+    """A timer handle that never fires by itself; the replay fires the timer at its recorded step."""
 
     def __init__(self, when_s: float) -> None:
         self._when_s = when_s
@@ -162,11 +162,11 @@ class _HeldTimer:
         return self._when_s
 
     def cancel(self) -> None:
-        """It never expires by itself."""
+        """Do nothing, because nothing was scheduled."""
 
 
 class _GivenDriver(Driver):
-    """Saves are on the disk when the recording says so."""
+    """A driver for replays, in which a save completes only at the step at which the recording says it did."""
 
     saving: bytes | None = None
 
@@ -175,7 +175,7 @@ class _GivenDriver(Driver):
 
 
 class _GivenWire(NodeWire):
-    """One start of one node in a repeated run."""
+    """The wire of one node incarnation during a replay. It holds messages and timers instead of scheduling them."""
 
     _cluster: Any
 
@@ -199,66 +199,69 @@ class _GivenWire(NodeWire):
 
 
 class RecordedCluster(SimProtocolCluster):
-    """Performs the first steps of a recording when it starts, and stops there."""
+    """A simulated cluster that replays the first ``until`` steps of a recording when it starts, and pauses there."""
 
     def __init__(self, recording: Recording, programs: Mapping[str, Runnable], steps: list[RecordedStep], until: int,
                  always: Invariant | None) -> None:  # fmt: skip
         self.played = recording
         self.begun: dict[str, RecordedStep] = {}
-        """Node -> the step in which it started last."""
+        """Maps each node to the recorded step of its most recent start."""
         self.sent: dict[tuple[str, int], list[_Sent]] = {}
-        """Sender and number -> messages; each life of the sender begins with number 1."""
+        """Maps (sender, message number) to the messages sent. Each incarnation of a sender restarts the numbers at 1.
+        """
         self.parted: Parted | None = None
         self.taken = 0
-        """How many steps were taken."""
+        """The number of recorded steps that have been replayed."""
         self.wrong = ""
-        """What the invariant says after the latest step; the run ends there."""
+        """The invariant violation after the latest step, or "". A violation ends the replay."""
         first = {step.node: step for step in reversed(steps)}
-        self._cut = {node for node, step in first.items() if step.kind == COPY or step.what[0] > 1}
-        """Nodes whose notes do not begin with their first start: what they had sent before is only known to others."""
+        self._truncated = {node for node, step in first.items() if step.kind == COPY or step.what[0] > 1}
+        """The nodes whose log does not begin at their first start. Only the receivers' logs have their earlier
+        messages.
+        """
         self.refusing: dict[str, Callable[[str], None]] = {}
         self._always = always
         self._steps, self._until = steps, until
         self._step: RecordedStep | None = None
         self._operations: dict[int, Operation] = {}
-        """By their places in the recording."""
+        """The operations of the client history, by their index in the recording."""
         self._open: dict[int, tuple[str, int]] = {}
-        """Number of a request that has no answer yet -> its node, and its place among those of the recording."""
+        """Maps the number of an unanswered request to its node and its index in the recording."""
         self._disks: dict[str, bytes | None] = {}
-        """What each node has saved."""
+        """The value that each node has saved on its disk."""
         self._answers: dict[int, tuple[bool, bytes]] = {}
         self._altered = {
-            (one.node, one.data.get("message")) for one in recording.happened if one.kind == "altered"
+            (event.node, event.data.get("message")) for event in recording.happened if event.kind == "altered"
         }  # fmt: skip
         reference = weakref.ref(self)
         names = recording.nodes
         _, programs, ends = opened(programs[names[0]], programs)
-        made = {name: _Given(program, cast(Any, reference), names) for name, program in programs.items()}
+        replaying = {name: _Given(program, cast(Any, reference), names) for name, program in programs.items()}
         super().__init__(
-            len(names), made[names[0]],
+            len(names), replaying[names[0]],
             Options(name="recording", processor=Processor(0.0, 0.0), virtual_s_max=VIRTUAL_S_MAX, hashed=False),
-            others=made, channels="lossy",
+            others=replaying, channels="lossy",
         )  # fmt: skip
         self._programs_end += ends
         self.channels = recording.channels
-        self.printed = PRINTED_MAX  # the diagram has what its nodes print
+        self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.reads = _Reads(lambda: self.sim.now)
 
     def wire_of(self, place: Place, node: SimNode) -> NodeWire:
         return _GivenWire(self, place, node)
 
     def noted(self, place: Place, life: int) -> Noted:
-        """No new notes."""
+        """Return an inactive recorder, because a replay is not recorded again."""
         return Noted(place.program, Remembered(life, active=False), float)
 
     async def recording(self) -> Recording:
-        """The one that is repeated."""
+        """Return the recording that this cluster replays."""
         return self.played
 
     async def wait_ready(self, timeout_s: float = 0.0) -> None:
-        """Its nodes are as the recording has left them."""
+        """Return immediately, because the nodes stay in the state in which the replay left them."""
 
-    # start: all steps
+    # starting the cluster replays the steps
 
     async def _boot(self) -> None:
         scheduler = self.sim.scheduler
@@ -271,21 +274,22 @@ class RecordedCluster(SimProtocolCluster):
 
     async def _perform(self) -> None:
         until_s = self._steps[self._until].time_s if self._until < len(self._steps) else math.inf
-        # A request that has not got to its node by then is not asked yet.
+        # A request that has not reached its node by the last replayed step is treated as not yet sent.
         self._stepped = {step.what[1] for step in self._steps if step.kind == REQUEST}
         later = {step.what[1] for step in self._steps[self._until :] if step.kind == REQUEST}
         moments: list[tuple[float, int, Callable[[], object]]] = [
-            (self._time_of(one), -1, partial(self._happen, one)) for one in self.played.happened
+            (self._time_of(one), -1, partial(self._replay_event, one)) for one in self.played.happened
         ]
-        for place, asked in enumerate(self.played.asked):
-            if place not in later:
-                moments.append((asked.invoked_s, asked.invoked, partial(self._invoke, place, asked)))
-                if asked.returned_s is not None and asked.returned is not None:
-                    moments.append((asked.returned_s, asked.returned, partial(self._return, place, asked)))
-        # In a simulation, a client learns an answer and asks again at the same moment.
+        for index, request in enumerate(self.played.asked):
+            if index not in later:
+                moments.append((request.invoked_s, request.invoked, partial(self._invoke, index, request)))
+                if request.returned_s is not None and request.returned is not None:
+                    moments.append((request.returned_s, request.returned, partial(self._return, index, request)))
+        # In a simulation, a client may get a reply and send its next request at the same time, so order by sequence
+        # too.
         moments = sorted((one for one in moments if one[0] < until_s), key=itemgetter(0, 1))
         steps: list[tuple[float, int, Callable[[], object]]] = [
-            (step.time_s, 0, partial(self._give, step)) for step in self._steps[: self._until]
+            (step.time_s, 0, partial(self._replay_step, step)) for step in self._steps[: self._until]
         ]
         for time_s, _, happen in heapq.merge(steps, moments, key=itemgetter(0)):
             await asyncio.sleep(max(time_s - self.sim.now, MOMENT_S))
@@ -296,68 +300,73 @@ class RecordedCluster(SimProtocolCluster):
         if self._is_broken():
             return
         for name, why in self.played.ended.items() if self._until >= len(self._steps) else ():
-            self._happen_end(name, Life.KILLED if "killed" in why else Life.CRASHED)
+            self._terminate(name, Life.KILLED if "killed" in why else Life.CRASHED)
 
     async def _put_on_disks(self) -> None:
-        """What nodes have saved, for a search that begins here and starts them again."""
+        """Write the nodes' saved values to their simulated disks, so that a search from here can restart the nodes."""
         for name, data in self._disks.items():
             if data is not None:
                 saved = SavedValue(self.sim.node(name).disk)
                 saved.open()
                 await saved.write(data)
 
-    def _time_of(self, one: Happened) -> float:
-        """A kill is noted when it is asked for: the node may have done something since, before it ended."""
-        if one.kind != "fault" or one.data["fault"] not in _ENDING:
-            return one.time_s
-        node, last_s = one.data["arguments"].get("node"), one.time_s
-        for step in self._steps[bisect_right(self._steps, one.time_s, key=attrgetter("time_s")) :]:
+    def _time_of(self, event: Happened) -> float:
+        """Return the time at which to replay an external event.
+
+        A kill is recorded when it is requested, but the node may run a few more steps before it dies. The kill is
+        therefore replayed after those steps.
+        """
+        if event.kind != "fault" or event.data["fault"] not in _ENDING:
+            return event.time_s
+        node, last_s = event.data["arguments"].get("node"), event.time_s
+        for step in self._steps[bisect_right(self._steps, event.time_s, key=attrgetter("time_s")) :]:
             if step.node == node:
                 if step.kind == BEGUN:
                     break
                 last_s = step.time_s
         return last_s + MOMENT_S / 2
 
-    def _happen_end(self, name: str, life: Life) -> None:
+    def _terminate(self, name: str, life: Life) -> None:
         if self._places[name].life.alive:
             self._kill_node(name)
             self._places[name].life = life
             self._open = {number: one for number, one in self._open.items() if one[0] != name}
 
-    # what nodes are given
+    # inputs of the nodes
 
-    def _give(self, step: RecordedStep) -> None:
+    def _replay_step(self, step: RecordedStep) -> None:
         self._step = step
         self.reads.left = deque(step.did[1])
-        name, what = step.node, step.what
-        place = self._places[name]
+        name, fields = step.node, step.what
+        slot = self._places[name]
         self.taken += 1
         if step.kind in (BEGUN, COPY):
-            self._happen_end(name, Life.KILLED)
+            self._terminate(name, Life.KILLED)
             self.begun[name] = step
-            self._disks[name] = what[2]
-            self._power_on(place)
+            self._disks[name] = fields[2]
+            self._power_on(slot)
             return
-        driver = cast(_GivenDriver | None, place.driver)
+        driver = cast(_GivenDriver | None, slot.driver)
         if driver is None or driver.core.failed:
-            if place.life is Life.CRASHED and step.kind not in (MESSAGE, REQUEST):
-                return  # its process takes a moment to end
+            if slot.life is Life.CRASHED and step.kind not in (MESSAGE, REQUEST):
+                return  # a failed process takes a moment to exit, and may still have logged this
             raise self._end(f"{name} has ended")
         match step.kind:
             case 1:  # MESSAGE
-                sent = self._message(name, *what)
-                self._post(name, driver.on_message, what[0], what[1], sent.stamp, self.sim.now - sent.sent_s,
+                sent = self._message(name, *fields)
+                self._post(name, driver.on_message, fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s,
                            sent.label, sent.data)  # fmt: skip
             case 2:  # TIMER
                 timers = {key_of_timer(timer): timer for timer, _ in driver.timers_left()}
-                if what[0] not in timers:
-                    raise self._end(f"{name} has no timer {timer_of(what[0])!r}")
-                self._post(name, driver.fire, timers[what[0]])
+                if fields[0] not in timers:
+                    raise self._end(f"{name} has no timer {timer_of(fields[0])!r}")
+                self._post(name, driver.fire, timers[fields[0]])
             case 3:  # REQUEST
-                _, place_asked, kind, args = what
-                operation = self._operations[place_asked].id if place_asked in self._operations else -1
-                self._last_request = number = self._last_request + 1  # those of the nodes were each their own
-                self._open[number] = name, place_asked
+                _, request_index, kind, args = fields
+                operation = self._operations[request_index].id if request_index in self._operations else -1
+                # renumber, because each recorded node numbered its requests separately
+                self._last_request = number = self._last_request + 1
+                self._open[number] = name, request_index
                 self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
             case 4:  # SAVED
                 if driver.saving is None:
@@ -365,9 +374,9 @@ class RecordedCluster(SimProtocolCluster):
                 self._disks[name], driver.saving = driver.saving, None
                 self._post(name, driver.wrote, len(self._disks[name] or b""))
             case _:
-                self._give_rarely(step, driver)
+                self._replay_rare_step(step, driver)
 
-    def _give_rarely(self, step: RecordedStep, driver: Driver) -> None:
+    def _replay_rare_step(self, step: RecordedStep, driver: Driver) -> None:
         name, what = step.node, step.what
         match step.kind:
             case 5:  # MET
@@ -380,7 +389,7 @@ class RecordedCluster(SimProtocolCluster):
                 raise BadRequest(f"the recording has a step of kind {step.kind}, which this release does not know")
 
     def resume(self, name: str, core: Core, copied: list[Any]) -> list[Action]:
-        """Let a node go on from a copy of its state."""
+        """Restore a node from a checkpoint, and return the actions that set its timers again."""
         app, writing, waiting, timers, sent, requests = copied
         driver = cast(_GivenDriver, self._places[name].driver)
         numbers: dict[int, int] = {}
@@ -398,17 +407,17 @@ class RecordedCluster(SimProtocolCluster):
              for kind, *parts in waiting],
         )  # fmt: skip
         driver.saving = core.saved if writing else None
-        driver.go_on(sent, {number_of(number): tuple(one) for number, one in requests.items()})
+        driver.go_on(sent, {number_of(number): tuple(request) for number, request in requests.items()})
         return [SetTimer(timer_of(key), left_s) for key, left_s in timers]
 
     def _message(self, to: str, sender: str, number: int, data: bytes) -> _Sent:
-        """What arrives: the message that the sender has sent in this run."""
+        """Return the message to deliver at a recorded step: the one that its sender has sent in this replay."""
         known = [sent for sent in self.sent.get((sender, number), ()) if sent.to == to]
         for sent in reversed(known):
             if sent.data == data:
                 sent.arrived = True
                 return sent
-        if not known and (sender not in self.begun or sender in self._cut):
+        if not known and (sender not in self.begun or sender in self._truncated):
             return _Sent(to, number, 0, self.sim.now, label_of(unpack(data)), data)
         if not known:
             raise self._end(f'{sender} does not send "{text_of(unpack(data))}" to {to}')
@@ -418,29 +427,29 @@ class RecordedCluster(SimProtocolCluster):
         return known[-1]
 
     def follow(self, name: str, core: Core) -> None:
-        """Compare what a node's callbacks ask for with the recording."""
+        """Wrap a core's event methods so that the actions of each callback are compared with the recording."""
         self.refusing[name] = core.refuse
-        own: dict[str, Any] = {"refuse": lambda why: None}
+        wrappers: dict[str, Any] = {"refuse": lambda why: None}
         for event in ("start", "message", "timer", "request", "written"):
-            own[event] = partial(self._call, name, core, getattr(core, event))
-        vars(core).update(own)
+            wrappers[event] = partial(self._call, name, core, getattr(core, event))
+        vars(core).update(wrappers)
 
     def _call(self, name: str, core: Core, function: Callable[..., list[Action]], *args: Any) -> list[Action]:
         actions = function(*args)
         step = self._step
         if self.parted is None and step is not None and step.kind != COPY and summed(actions, core) != step.did[0]:
             if step.did[0] == 0 and self._is_last(step):
-                return []  # the node was killed in this callback, before it could do anything of it
+                return []  # the node was killed during this callback, before any of its actions took effect
             self.parted = Parted(self.taken, name, f"{name} answers differently at step {self.taken}: {step}")
         return actions
 
     def _is_last(self, step: RecordedStep) -> bool:
-        """Whether the node did nothing more in this life."""
+        """Return whether ``step`` is the last recorded step of its node's incarnation."""
         following = next((later for later in self._steps[self.taken :] if later.node == step.node), None)
         return following is None or following.kind == BEGUN
 
     def _end(self, why: str) -> _Ended:
-        """The present step cannot be taken."""
+        """Record that the current step cannot be executed, and return the exception that ends the replay."""
         if self.parted is None:
             self.parted = Parted(self.taken, self._step.node if self._step else "", why)
         self.taken -= 1
@@ -451,17 +460,17 @@ class RecordedCluster(SimProtocolCluster):
             self.wrong = judged(self._always, self.running_apps())
         return bool(self.wrong)
 
-    # for a search that begins at this moment
+    # the interface for a search that starts from this state
 
     @property
     def asked(self) -> int:
         return self._last_request
 
     def open_requests(self) -> dict[int, int]:
-        return {number: self._operations[place].id for number, (_, place) in self._open.items()}
+        return {number: self._operations[index].id for number, (_, index) in self._open.items()}
 
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
-        """Those that arrive later in the recording; the others were lost."""
+        """Return the undelivered messages that arrive later in the recording. The other undelivered ones were lost."""
         later = {(step.what[0], step.what[1], step.node) for step in self._steps[self.taken :] if step.kind == MESSAGE}
         return [
             (sender, sent.to, sent.label, sent.data)
@@ -470,23 +479,23 @@ class RecordedCluster(SimProtocolCluster):
             if not sent.arrived and (sender, number, sent.to) in later
         ]
 
-    # what clients do and learn
+    # the client history
 
-    def _invoke(self, place: int, asked: Asked) -> None:
+    def _invoke(self, index: int, asked: Asked) -> None:
         argument = {"node": asked.node, "args": unpack(asked.args)}
-        self._operations[place] = self.history.invoke(asked.process, asked.kind, None, argument)
+        self._operations[index] = self.history.invoke(asked.process, asked.kind, None, argument)
 
     def answered(self, request: int, ok: bool, data: bytes) -> None:
-        """A node has answered a request."""
-        if (found := self._open.pop(request, None)) is not None:
-            self._answers[found[1]] = ok, data
+        """Store a node's reply to a request until the time at which the client received it in the recording."""
+        if (pending := self._open.pop(request, None)) is not None:
+            self._answers[pending[1]] = ok, data
 
-    def _return(self, place: int, asked: Asked) -> None:
-        """A client learns the answer, or that there is none."""
-        operation = self._operations[place]
-        answer = self._answers.get(place)
+    def _return(self, index: int, asked: Asked) -> None:
+        """Complete an operation in the client history with the node's reply, or with its recorded failure."""
+        operation = self._operations[index]
+        answer = self._answers.get(index)
         if asked.outcome == "ok":
-            if place not in self._stepped:  # before the notes begin
+            if index not in self._stepped:  # the request is older than the node's input log
                 self.history.ok(operation, unpack(asked.result))
             elif answer is not None and answer[0]:
                 self.history.ok(operation, unpack(answer[1]))
@@ -497,20 +506,20 @@ class RecordedCluster(SimProtocolCluster):
         else:
             self.history.info(operation, asked.error)
 
-    # what happens around the nodes
+    # external events
 
-    def _happen(self, one: Happened) -> None:
-        data = dict(one.data)
-        if one.kind == "fault":
+    def _replay_event(self, event: Happened) -> None:
+        data = dict(event.data)
+        if event.kind == "fault":
             self._publish_fault(data["fault"], data["arguments"])
-            begun = self.begun.get(data["arguments"].get("node"))
-            # In a simulation, a node may be started again at the same moment.
-            if data["fault"] in _ENDING and begun is not None and begun.time_s < one.time_s:
-                self._happen_end(begun.node, Life.KILLED)
+            start_step = self.begun.get(data["arguments"].get("node"))
+            # In a simulation, a node may be killed and restarted at the same time; do not kill the new incarnation.
+            if data["fault"] in _ENDING and start_step is not None and start_step.time_s < event.time_s:
+                self._terminate(start_step.node, Life.KILLED)
             return
         cause = data.pop("cause", None)
-        if (found := self.sim.nodes.get(one.node)) is not None:
-            found.env.events.publish(one.kind, cause=tuple(cause) if cause else None, **data)
+        if (node := self.sim.nodes.get(event.node)) is not None:
+            node.env.events.publish(event.kind, cause=tuple(cause) if cause else None, **data)
 
 
 _ACTIONS: Final[dict[str, Any]] = {kind.__name__: kind for kind in (Send, Reply, Deliver, Write)}

@@ -1,4 +1,4 @@
-"""A recorded run, repeated: what was wrong, after which step, and when it was too late to prevent it."""
+"""Replays a recorded run, and reports any violation, the step at which it occurs, and its turning point."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ from gostore.recordings.recording import RecordedStep, Recording, opened_recordi
 
 
 class Repeated:
-    """A recorded run, repeated in a simulated cluster; see :func:`gostore.replay`.
+    """The result of replaying a recorded run in a simulated cluster; see :func:`gostore.replay`.
 
-    ``cluster``: stopped after the last step that was taken; its ``history``, ``deliveries``, ``apps()``, ``events`` and
-    ``failures`` can be read. ``steps``: all of the recording. ``step``: how many were taken. ``parted``: where the
-    class did something else than in the recording; None if it never did.
+    ``cluster`` is paused after the last replayed step; you can read its ``history``, ``deliveries``, ``apps()``,
+    ``events`` and ``failures``. ``steps`` lists all steps of the recording, and ``step`` is the number that were
+    replayed. ``parted`` is the point at which the class diverged from the recording, or None if it never did.
     """
 
     def __init__(
@@ -43,16 +43,16 @@ class Repeated:
         self.cluster = RecordedCluster(recording, programs, self.steps, last, always)
         self.cluster.start_sync()
         self.violation = ""
-        """What is wrong, if anything is."""
+        """The description of the violation in the replayed run, or "" if there is none."""
         self.broken_at: int | None = None
-        """The number of the step after which it is wrong."""
+        """The number of the step after which the violation is present, or None."""
         self.about: tuple[Any, ...] = ()
-        """The operations, deliveries or events that cannot all be right."""
+        """The operations, deliveries or events that together show the violation."""
         self._judge()
 
     @property
     def step(self) -> int:
-        """How many steps were taken."""
+        """The number of recorded steps that were replayed."""
         return self.cluster.taken
 
     @property
@@ -61,7 +61,7 @@ class Repeated:
 
     @property
     def same(self) -> bool:
-        """Whether the class did all that it did in the recording."""
+        """Whether the class behaved exactly as in the recording, without diverging."""
         return self.parted is None
 
     def _judge(self) -> None:
@@ -76,32 +76,32 @@ class Repeated:
             return
         if self._check is None:
             return
-        answer = check_run(cluster, self._check)
-        if not answer and answer.verdict != "unknown":
-            self.violation, self.about = answer.sentence, answer.about
-            times = [time for one in answer.about if (time := _time_of(one)) is not None]
-            self.broken_at = self._step_at(max(times, default=answer.time_s or cluster.sim.now))
+        result = check_run(cluster, self._check)
+        if not result and result.verdict != "unknown":
+            self.violation, self.about = result.sentence, result.about
+            times = [time for fact in result.about if (time := _time_of(fact)) is not None]
+            self.broken_at = self._step_at(max(times, default=result.time_s or cluster.sim.now))
 
     def _step_at(self, time_s: float) -> int:
-        """How many steps were taken at this time."""
+        """Return the number of steps that had been replayed by the time ``time_s``."""
         return min(bisect_right(self.steps, time_s + MOMENT_S, key=attrgetter("time_s")), self.cluster.taken)
 
     def at(self, step: int) -> Repeated:
-        """The same run, stopped after so many steps."""
+        """Replay the same recording again, and pause after ``step`` steps."""
         if type(step) is not int or not 0 <= step <= len(self.steps):
             raise BadRequest(f"at({step!r}): this recording has the steps 1 to {len(self.steps):,}")
         return Repeated(self.recording, self._programs, self._check, self._always, step, self.steps)
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
-        """The step after which no order of messages could save the promise any more: when was it too late?
+        """Return the step of the run after which no message order could prevent the violation.
 
-        ``worlds_max`` and ``limit_s``: after so many worlds or seconds, random orders decide. Raises
-        :class:`BadRequest` if nothing is wrong.
+        After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        :class:`BadRequest` if there is no violation.
         """
         return turning_point_of(self, self._programs, self._check, self._always, worlds_max, limit_s)
 
     def space_time(self, **options: Any) -> Any:
-        """The run as a space-time diagram; of a violation, what led to it."""
+        """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it."""
         if self.violation:
             return self.cluster.explain(self.violation, about=self.about, **options)
         return self.cluster.space_time(**options)
@@ -110,7 +110,7 @@ class Repeated:
 
     @functools.cached_property
     def why(self) -> str:
-        """Why a class that has not changed did something else than in the recording; else empty."""
+        """An explanation of why an unmodified class diverged from the recording; otherwise ""."""
         if self.parted is None or not self.cluster.begun:
             return ""
         facts = next(iter(self.cluster.begun.values())).what[4]
@@ -119,7 +119,7 @@ class Repeated:
     def __repr__(self) -> str:
         parts = [f"{self.violation or 'nothing is wrong'}, after {self.broken_at or self.step} steps"]
         if self.parted is not None:
-            parts.append(f"the run parts from the recording: {self.parted}{self.why and f'. {self.why}'}")
+            parts.append(f"the run diverges from the recording: {self.parted}{self.why and f'. {self.why}'}")
         return "; ".join(parts)
 
 
@@ -134,19 +134,19 @@ def repeat(
     recording: Recording | str | os.PathLike[str], protocol: Any, *, check: Any = None, always: Invariant | None = None,
     others: Mapping[str, Any] | None = None,
 ) -> Repeated:  # fmt: skip
-    """See :func:`gostore.replay`."""
-    found = opened_recording(recording)
-    program, different = prepare(protocol), programs(others, found.channels)
-    if unknown := [node for node in different if node not in found.nodes]:
-        raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(found.nodes)}")
-    used = dict.fromkeys(found.nodes, program) | beside(program) | different
+    """Replay a recording, or the recording in a file, with the class ``protocol``; see :func:`gostore.replay`."""
+    loaded = opened_recording(recording)
+    program, overrides = prepare(protocol), programs(others, loaded.channels)
+    if unknown := [node for node in overrides if node not in loaded.nodes]:
+        raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(loaded.nodes)}")
+    used = dict.fromkeys(loaded.nodes, program) | beside(program) | overrides
     try:
-        return Repeated(found, {name: used[name] for name in found.nodes}, check, always)
+        return Repeated(loaded, {name: used[name] for name in loaded.nodes}, check, always)
     except (ValueError, TypeError, IndexError, KeyError, struct.error) as error:
-        raise Corrupt(f"this recording cannot be repeated, as a part of it is none: {error!r:.200}") from error
+        raise Corrupt(f"this recording cannot be replayed, because part of it is malformed: {error!r:.200}") from error
 
 
 def repeat_run(recording: Recording, programs: Mapping[str, Runnable], check: Any) -> Repeated:
-    """A run of a simulation, with the classes that it had. ``check``: as for :func:`gostore.check`."""
+    """Replay the recording of a simulation with its original classes. ``check`` is as for :func:`gostore.check`."""
     _, always = judges_of(check, None)
     return Repeated(recording, programs, None if always is not None else check, always)

@@ -1,11 +1,12 @@
-"""Whether messages that arrive again would change anything, for a network that was searched with each arriving once.
+"""Decides, after a search without duplicates, whether duplicated messages could change a protocol's behaviour.
 
-In most protocols they do not: an answer counts once, and a question that comes again gets the same answer again. Then
-no search of a network with repeated messages is needed, as it would find the same.
+In most protocols they cannot: a reply is counted once, and a repeated query gets the same reply again. A second search
+with duplicates is then unnecessary, because it would give the same result.
 
-For each state of a node, two things follow from its callbacks alone: which messages can have arrived before, and which
-it has sent by then in any case. If each of the former would leave the state as it is, and cause no message but the
-latter, then the first repeated arrival in a run can be left out without an effect on what follows; and so can all.
+For each node state, the memoized transitions determine which messages may have arrived earlier, and which messages the
+node has certainly sent by then. Suppose that each of the former leaves the state unchanged and causes only messages
+among the latter. Then the first duplicate delivery in an execution can be removed without affecting the rest and, by
+induction, so can all of them.
 """
 
 from __future__ import annotations
@@ -22,35 +23,38 @@ _ALL: Final = -1
 
 
 def repeats_change_nothing(rules: Rules) -> bool:
-    """``rules``: of a network in which each message arrives once, and of which all worlds were searched."""
+    """Return whether delivering any message a second time would have no new effect.
+
+    ``rules`` must belong to a completed search of the network in which each message arrives at most once.
+    """
     nodes = rules.nodes
     after: dict[int, list[tuple[int, int, int]]] = defaultdict(list)
     for state, event, outcome in nodes.callbacks_run():
         arrived = 1 << event.what if event.kind == "message" else 0
-        for one in (outcome, *outcome.cuts):
-            after[state].append((one.state, arrived, _bits_of(one.sent)))
-    # State -> message -> what the node has sent in any case if that message has arrived; 0 is no message.
+        for variant in (outcome, *outcome.cuts):
+            after[state].append((variant.state, arrived, _bits_of(variant.sent)))
+    # State -> message -> the messages that the node has certainly sent if that one has arrived. 0 means no message.
     sent: dict[int, dict[int, int]] = {state: {0: 0} for state in rules.first().nodes}
     waiting, is_waiting = list(sent), set(sent)
     while waiting:
-        state = heapq.heappop(waiting)  # the first that was found: most that leads to it is known by then
+        state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
         is_waiting.remove(state)
         before = sent[state]
         for following, arrived, sends in after[state]:
-            held = sent.setdefault(following, {})
+            by_message = sent.setdefault(following, {})
             grown = False
             for message, known in [*before.items(), (arrived, before[0])]:
-                found = held.get(message, _ALL) & (known | sends)
-                if held.get(message) != found:
-                    held[message] = found
+                certain = by_message.get(message, _ALL) & (known | sends)
+                if by_message.get(message) != certain:
+                    by_message[message] = certain
                     grown = True
             if grown and following not in is_waiting:
                 heapq.heappush(waiting, following)
                 is_waiting.add(following)
-    for state, held in sent.items():
+    for state, by_message in sent.items():
         if nodes.states[state].app < 0:
             continue
-        for bit, known in held.items():
+        for bit, known in by_message.items():
             if bit:
                 outcome = nodes.after(state, Event("message", bit.bit_length() - 1))
                 if outcome.state != state or seen_outside(outcome) or _bits_of(outcome.sent) & ~known:
@@ -59,7 +63,7 @@ def repeats_change_nothing(rules: Rules) -> bool:
 
 
 def _bits_of(messages: tuple[int, ...]) -> int:
-    found = 0
+    mask = 0
     for message in messages:
-        found |= 1 << message
-    return found
+        mask |= 1 << message
+    return mask

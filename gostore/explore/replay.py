@@ -1,7 +1,7 @@
-"""Repeats the steps of a search in a simulated cluster: the same class, on simulated machines, disks and clocks.
+"""Replays a counterexample in a simulated cluster: the same class, on simulated machines, disks and clocks.
 
-The cluster is a real simulation, with events, a history and a diagram. Only two things are decided here and not by
-chance: which message arrives next, and which timer fires next. A timer fires no earlier than it is due.
+The cluster is a regular simulation, with events, a history and a diagram. The counterexample, rather than the seed,
+decides which message arrives next and which timer fires next. A timer never fires before it is due.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ from gostore.sim.protocols import SimProtocolCluster
 from gostore.testbed.protocols import PRINTED_MAX
 
 STEP_S: Final = 0.01
-"""Virtual time between two steps, in which all that the first one did comes to an end."""
+"""The virtual time between two steps, which lets the effects of the first one finish."""
 
 SETTLE_MAX: Final = 10_000
 SEEDS_MAX: Final = 32
-"""What a power cut leaves of an unfinished save is up to the seed, so that several are tried."""
+"""The maximum number of seeds that a replay tries. The seed decides whether an unfinished save survives a crash."""
 
 VIRTUAL_S_MAX: Final = 1e9
 ASK_TIMEOUT_S: Final = 1e6
@@ -45,7 +45,7 @@ MOMENT_S: Final = 1e-6
 
 
 class Held:
-    """Carries the messages of the cluster, and delivers none before :meth:`deliver` is called."""
+    """A simulated network that holds every message until :meth:`deliver` is called for it."""
 
     own = True
 
@@ -64,7 +64,7 @@ class Held:
 
 
 class _Directed:
-    """A node's core whose timers do not run, and whose clock and random numbers are those of the search."""
+    """Wraps a node's core for a replay: timers fire only on command, and clock and randomness match the search."""
 
     def __init__(self, core: Core, answers: Answers, director: Director) -> None:
         self._core = core
@@ -74,13 +74,13 @@ class _Directed:
         self.writing = False
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(self._core, name)
+        attribute = getattr(self._core, name)
         if name not in ("start", "message", "timer", "request", "written"):
-            return found
+            return attribute
 
         def call(*args: Any) -> list[Action]:
             self._answers.begin()
-            actions = found(*args)
+            actions = attribute(*args)
             self.calls += 1
             self.written_calls += name == "written"
             if name == "written" or not self.writing:
@@ -95,7 +95,7 @@ class _Directed:
 
 
 class _Program:
-    """A class as the nodes of a directed simulation run it."""
+    """Wraps a protocol so that each of its nodes runs under the control of a :class:`Director`."""
 
     def __init__(self, program: Runnable, director: Director) -> None:
         self.name, self.source = program.name, program.source
@@ -106,58 +106,65 @@ class _Program:
         director = self._director
         if saved != director.disks.get(name):
             director.strayed = True
-        place = list(director.names).index(name)
-        answers = Answers(director.token.answers, place, first_name(place, options["life"]))
+        index = list(director.names).index(name)
+        answers = Answers(director.token.answers, index, first_name(index, options["life"]))
         options |= {"rng": answers, "clock": lambda: director.clocks.get(name, 0.0)}
-        made = _Directed(self._program.core(name, peers, saved=saved, **options), answers, director)
-        director.cores[name] = made
-        return cast(Core, made)
+        core = _Directed(self._program.core(name, peers, saved=saved, **options), answers, director)
+        director.cores[name] = core
+        return cast(Core, core)
 
 
 class Director:
-    """Leads a simulated cluster through the steps of a token. ``always``: the invariant of the search, if any."""
+    """Drives a simulated cluster through the steps of a replay token, and checks the property after each step.
+
+    ``found`` is the configuration of the search, and ``always`` is its invariant, if any.
+    """
 
     def __init__(self, token: Token, found: Setup, always: Invariant | None, seed: int) -> None:
         self.token = token
         self.violation = ""
         self.about: tuple[Any, ...] = ()
-        """What contradicts what: operations, deliveries and events."""
+        """The operations, deliveries and events that together show the violation."""
         self.strayed = False
-        """A disk holds something else than in the search."""
+        """Whether a node restarted with other disk contents than in the search, so that another seed is needed."""
         self.disks: dict[str, bytes | None] = {}
         self.clocks: dict[str, float] = {}
         self.cores: dict[str, _Directed] = {}
         self.due: dict[tuple[str, Any], float] = {}
-        """When each timer is due, in virtual time."""
+        """Maps (node, timer name) to the virtual time at which the timer is due."""
         self.found, self.always = found, always
         self.names = found.names
         budget = budget_of(token.steps)
         self.began: list[float] = []
-        """When each step began, in virtual time."""
-        # Once through, as it shows only on the way what belongs to a node's state.
+        """The virtual time at which each step began."""
+        # Do a dry run first: only running the steps reveals which variables belong to a node's state.
         found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
         self._walk = Walk(found.rules(token.network, budget, token.answers))
         self._carrier = Held()
         self._asked: list[asyncio.Task[Any]] = []
-        made = {name: _Program(program, self) for name, program in zip(found.names, found.programs, strict=True)}
+        directed = {name: _Program(program, self) for name, program in zip(found.names, found.programs, strict=True)}
         self.cluster: SimProtocolCluster = simulate(
-            len(made), protocol=cast(Any, made["n1"]), others=cast(Any, made), seed=seed, virtual_s_max=VIRTUAL_S_MAX
+            len(directed),
+            protocol=cast(Any, directed["n1"]),
+            others=cast(Any, directed),
+            seed=seed,
+            virtual_s_max=VIRTUAL_S_MAX,
         )
-        self.cluster.printed = PRINTED_MAX  # the diagram has what its nodes print
+        self.cluster.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.cluster.mail.carrier = self._carrier
-        # Clients learn an answer at once, as in the search, also when the power of its node fails right after it.
+        # As in the search, a reply reaches its client immediately, even if the node crashes right afterwards.
         links = self.cluster.sim.net.links
         links.default = replace(links.default, latency_s=0.0)
 
     def perform(self) -> None:
-        """All steps. Raises :class:`BadRequest` when the class does other things than in the search."""
+        """Start the cluster and execute all steps. Raises :class:`BadRequest` if the class deviates from the search."""
         self.cluster.start_sync()
         self.cluster.run(self._perform())
 
     async def _perform(self) -> None:
         await self._settle()
         if not self.token.steps:
-            await self._judge(last=True)  # it is wrong from the start
+            await self._judge(last=True)  # the initial state already violates the property
         walk = self._walk
         for number, step in enumerate(walk.along(map(walk.step_of, self.token.steps)), 1):
             rules, world = walk.rules, walk.world
@@ -180,27 +187,27 @@ class Director:
         await asyncio.gather(*self._asked, return_exceptions=True)
 
     async def _take(self, name: str, step: Step, sent: Any) -> None:
-        """Let a step happen in the cluster. ``sent``: of a message, its sender, and which of its messages it is."""
+        """Execute one step in the cluster. For a delivery, ``sent`` is (sender, index among the sender's messages)."""
         cluster = self.cluster
         core = self.cores[name]
         calls, written = core.calls, core.written_calls
         match step.kind:
             case "message" | "double":
-                sender, place = sent
-                self._carrier.deliver(self.names[sender], place)
+                sender, index = sent
+                self._carrier.deliver(self.names[sender], index)
             case "timer":
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
             case "request":
                 client = self.token.asks[step.what]
-                place = sum(task.get_name() == client[0].client for task in self._asked)
-                ask = client[place]
+                index = sum(task.get_name() == client[0].client for task in self._asked)
+                ask = client[index]
                 coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
                 self._asked.append(asyncio.create_task(coroutine, name=ask.client))
             case _:
                 if cluster.life_of(name).alive:
                     await cluster.faults.power_cut(name)
-                    await asyncio.sleep(MOMENT_S)  # so that a diagram has them in this order
+                    await asyncio.sleep(MOMENT_S)  # so that the diagram shows the crash before the restart
                 if step.kind == "restart":
                     await cluster.faults.restart(name)
         if step.cut:
@@ -208,7 +215,7 @@ class Director:
                 if core.calls > calls and core.written_calls - written >= step.cut - 1:
                     break
                 await asyncio.sleep(MOMENT_S)
-            await asyncio.sleep(MOMENT_S)  # in which answers arrive
+            await asyncio.sleep(MOMENT_S)  # let replies reach their clients
             await cluster.faults.power_cut(name)
             await asyncio.sleep(MOMENT_S)
             await cluster.faults.restart(name)
@@ -220,7 +227,7 @@ class Director:
             return None
 
     async def _settle(self) -> None:
-        """Until all saves are on their disks, and all answers have arrived."""
+        """Wait until all saves are on disk and all replies have arrived."""
         await asyncio.sleep(STEP_S)
         for _ in range(SETTLE_MAX):
             if not any(core.writing for core in self.cores.values()):
@@ -228,7 +235,7 @@ class Director:
             await asyncio.sleep(STEP_S)
 
     async def _judge(self, last: bool) -> None:
-        """Look for the violation, as in any simulation. ``last``: after the last step."""
+        """Check the cluster for a violation, as in any simulation. ``last`` is true after the final step."""
         cluster, check = self.cluster, self.found.check
         if cluster.failures:
             self.violation, self.about = str(cluster.failures[-1]), (cluster.failures[-1].event,)
@@ -238,9 +245,9 @@ class Director:
             if self.violation:
                 self.about = tuple(enough(cluster.deliveries, check))
         elif check is not None and (last or check != "agreement"):
-            answer = check_run(cluster, check)
-            self.violation = "" if answer or answer.verdict == "unknown" else answer.sentence
-            self.about = answer.about if self.violation else ()
+            result = check_run(cluster, check)
+            self.violation = "" if result or result.verdict == "unknown" else result.sentence
+            self.about = result.about if self.violation else ()
         if self.violation or self.always is None:
             return
         if self.found.peek is None:
@@ -253,7 +260,10 @@ class Director:
             self._judge_nodes(self.always, answers, facts)
 
     def _judge_nodes(self, always: Invariant, nodes: Mapping[str, Any], facts: Mapping[str, Any]) -> None:
-        """``facts``: what says so of each node; by default what it did last."""
+        """Check the invariant on ``nodes``, and record the evidence for a violation.
+
+        ``facts`` gives the evidence for each node; the default is the node's last event.
+        """
         self.violation = judged(always, nodes)
         if not self.violation:
             return
@@ -263,10 +273,10 @@ class Director:
 
 
 class Replayed:
-    """A failure that a search has found, repeated in a simulated cluster.
+    """The result of replaying a counterexample in a simulated cluster.
 
-    ``cluster``: stopped after the last step; its ``apps()``, ``history``, ``events`` and ``failures`` can be read.
-    ``violation``: what is wrong there; ``about``: the operations, deliveries or events that cannot all be right.
+    ``cluster`` is paused after the last step; you can read its ``apps()``, ``history``, ``events`` and ``failures``.
+    ``violation`` describes the violation, and ``about`` holds the operations, deliveries or events that show it.
     """
 
     def __init__(self, director: Director) -> None:
@@ -279,22 +289,22 @@ class Replayed:
 
     @property
     def same(self) -> bool:
-        """Whether the simulation shows what the search has found."""
+        """Whether the simulation reproduced the violation that the search found."""
         return self.violation == self.token.what or (self.token.kind in ("check", "failed") and bool(self.violation))
 
     @property
     def _is_failure(self) -> bool:
-        """A player's steps may have broken nothing."""
+        """Whether there is a violation to explain. The token of an interactive game may have none."""
         return bool(self.violation or self.token.what)
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
-        """The step after which no order of messages could save the promise any more: when was it too late?
+        """Return the step of the counterexample after which no message order could prevent the violation.
 
-        ``worlds_max`` and ``limit_s``: after so many worlds or seconds, random orders decide. Raises
-        :class:`BadRequest` if nothing is wrong.
+        After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        :class:`BadRequest` if there is no violation.
         """
         if not self._is_failure:
-            raise BadRequest("nothing is wrong after these steps, so it is not too late")
+            raise BadRequest("nothing is wrong after these steps, so there is no turning point")
         if self._turning is None or not self._turning.complete:
             director = self._director
             self._turning = turning_point(
@@ -304,21 +314,21 @@ class Replayed:
         return self._turning
 
     def event_of(self, step: int) -> Event | None:
-        """The first event of a step, counted from 1. None if nothing is to be seen of it."""
+        """Return the first event of the step with the number ``step`` (from 1), or None if it produced no event."""
         began = [*self._director.began, math.inf][step - 1 : step + 1]
         if not step or len(began) < 2:
             return None
         name = self._director.names[self.token.steps[step - 1][1]]
         for event in self.cluster.events:
-            struck = event.data["arguments"].get("node") if event.kind == "fault" else event.node
-            if began[0] <= event.time_s < began[1] and struck == name:
+            affected = event.data["arguments"].get("node") if event.kind == "fault" else event.node
+            if began[0] <= event.time_s < began[1] and affected == name:
                 return event
         return None
 
     def space_time(self, **options: Any) -> Any:
-        """The run as a space-time diagram, which shows the turning point.
+        """Draw the run as a space-time diagram in which the turning point is marked.
 
-        ``options``: as for :func:`gostore.viz.space_time`.
+        ``options`` are passed to :func:`gostore.viz.space_time`.
         """
         shown: dict[str, Any] = {"title": self.violation or self.token.what} | options
         if "too_late" not in shown and self._is_failure and self.token.steps:
@@ -335,7 +345,10 @@ class Replayed:
 
 
 def perform(token: Token, found: Setup, always: Invariant | None = None) -> Replayed:
-    """Repeat the steps of a token. Raises :class:`BadRequest` when the class does not do what it did in the search."""
+    """Replay the steps of a token in a simulation, trying seeds until the disks match those of the search.
+
+    Raises :class:`BadRequest` if the class does not behave as it did in the search.
+    """
     for seed in range(SEEDS_MAX):
         director = Director(token, found, always, seed)
         director.perform()
@@ -348,18 +361,18 @@ def perform(token: Token, found: Setup, always: Invariant | None = None) -> Repl
 def replay(
     token: str, protocol: Any, *, always: Invariant | None = None, others: Mapping[str, Any] | None = None
 ) -> Replayed:
-    """Repeat a failure that :func:`gostore.explore` has found: ``gs.replay(found.token, Turn)``.
+    """Replay a counterexample that :func:`gostore.explore` has found: ``gs.replay(found.token, Turn)``.
 
-    Raises :class:`BadRequest` for a damaged token, and for another class than that of the search.
+    Raises :class:`BadRequest` if the token is damaged, or if the class differs from the one that was searched.
     """
     parsed = Token.parse(token)
     names = tuple(f"n{number}" for number in range(1, parsed.nodes + 1))
-    program, different = prepare(protocol), programs(others, parsed.channels)
-    used = tuple(different.get(name, program) for name in names)
-    for name, one in zip(names, used, strict=True):
-        if hash_of(one) != parsed.classes[name]:
+    program, overrides = prepare(protocol), programs(others, parsed.channels)
+    used = tuple(overrides.get(name, program) for name in names)
+    for name, node_program in zip(names, used, strict=True):
+        if hash_of(node_program) != parsed.classes[name]:
             raise BadRequest(
-                f"the token was made for another {one.name} on {name}: its steps mean nothing for this one. "
+                f"the token was made for another {node_program.name} on {name}: its steps mean nothing for this one. "
                 "Search again with gs.explore"
             )
     return perform(parsed, Setup(names, used, parsed.channels, parsed.asks, parsed.check), always)

@@ -1,4 +1,4 @@
-"""What a search has found: one sentence, the steps, and the diagram of the failure."""
+"""The result of model checking: a summary sentence and, for a violation, its steps and diagram."""
 
 from __future__ import annotations
 
@@ -23,10 +23,11 @@ _UNKNOWN: Final = object()
 
 @dataclass(slots=True, repr=False)
 class Exploration:
-    """The result of :func:`gostore.explore`; true if every order was tried and none breaks the class.
+    """The result of :func:`gostore.explore`. It is true if the search was complete and found no violation.
 
-    ``found``: what goes wrong, or None. ``steps``: how it comes to that, one text each. ``worlds``: how many were
-    searched. ``complete``: whether these are all within the limits that ``sentence`` names.
+    ``found`` describes the violation, or is None. ``steps`` is the counterexample, with one string per step. ``worlds``
+    is the number of global states visited. ``complete`` says whether these are all the states within the bounds that
+    ``sentence`` names.
     """
 
     found: str | None
@@ -36,32 +37,33 @@ class Exploration:
     sentence: str
     wall_s: float = 0.0
     never: str = ""
-    """Something that should be possible, and that no order brought about."""
+    """A warning that the result may be vacuous, such as a request that no execution answers; otherwise ""."""
     _token: Token | None = None
     _setup: Setup | None = field(default=None)
     _always: Invariant | None = None
     _budget: Budget = NO_MORE
-    """Timers, power cuts and copies of the search."""
+    """The numbers of timers, crashes and duplicates that the search allowed."""
     _replayed: Replayed | None = None
     _schedule: Any = _UNKNOWN
     _later: Token | None = None
-    """With ``start``: the steps from there on. They mean nothing without that moment."""
+    """The counterexample of a search with ``start``. Its steps are meaningful only from that starting state."""
     continued: Continued | None = None
-    """With ``start``: the failure as events that continue the journal of this run."""
+    """For a search with ``start``, the counterexample as events that extend the journal of the starting run."""
 
     def __bool__(self) -> bool:
         return self.complete and self.found is None
 
     @property
     def token(self) -> str | None:
-        """Repeats the failure: ``gs.replay(found.token, Turn)``. It holds no code."""
+        """The replay token of the counterexample, for ``gs.replay(found.token, Turn)``, or None. It has no code."""
         return None if self._token is None else str(self._token)
 
     @property
     def schedule(self) -> list[tuple[Any, ...]] | None:
-        """The failure as requests and faults with times, for ``gs.lab("07").break_it(1, found.schedule)``.
+        """The counterexample as timed requests and faults, as in ``gs.lab("07").break_it(1, found.schedule)``.
 
-        None where these cannot express it: they do not decide which timer expires, nor what a crash leaves of a save.
+        It is None if a schedule cannot express the counterexample. A schedule controls neither which timer expires nor
+        whether a save survives a crash.
         """
         if self._token is None or self._setup is None:
             return None
@@ -70,7 +72,7 @@ class Exploration:
         return cast(list[tuple[Any, ...]] | None, self._schedule)
 
     def replay(self) -> Replayed:
-        """The failure in a simulated cluster. Raises :class:`BadRequest` if there is none."""
+        """Replay the counterexample in a simulated cluster. Raises :class:`BadRequest` if there is none."""
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to repeat: {self.sentence}")
         if self._replayed is None:
@@ -78,10 +80,10 @@ class Exploration:
         return self._replayed
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
-        """The step after which no order of messages could save the promise any more: when was it too late?
+        """Return the step of the counterexample after which no message order could prevent the violation.
 
-        ``worlds_max`` and ``limit_s``: after so many worlds or seconds, random orders decide. Raises
-        :class:`BadRequest` if there is no failure.
+        After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        :class:`BadRequest` if there is no counterexample.
         """
         if self._later is None or self._setup is None:
             return self.replay().turning_point(worlds_max=worlds_max, limit_s=limit_s)
@@ -90,23 +92,26 @@ class Exploration:
         )
 
     def situations(self) -> Any:
-        """What happens in some of the orders that were tried, and what in none of them.
+        """Report coverage: which situations occur in some execution of the search, and which occur in none.
 
-        A search without power cuts has not tried what a class forgets. In a notebook, a button makes each situation
-        happen. Raises :class:`BadRequest` for a search that began in the middle of a run.
+        For example, a search without crashes has not tested what the class forgets in a restart. In a notebook, each
+        situation has a button that reproduces it. Raises :class:`BadRequest` for a search with ``start``.
         """
         if self._setup is None or self._setup.start is not None:
-            raise BadRequest("this search began in the middle of a run, whose own events say what happened")
-        return load_view("situations_of_search", "situations")(self._setup, self._always, self._budget)
+            raise BadRequest("situations() is not available for a search that began in the middle of a run (start=)")
+        return picture("situations_of_search", "situations")(self._setup, self._always, self._budget)
 
     def play(self) -> Any:
-        """Open the failure in the player, at its first step. Raises :class:`BadRequest` if there is none."""
+        """Open the counterexample in the interactive player, at its first step.
+
+        Raises :class:`BadRequest` if there is none.
+        """
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to play: {self.sentence}")
         return load_view("open_failure", "play")(self._setup, self._token, self._always)
 
     def space_time(self, **options: Any) -> Any:
-        """The failure as a space-time diagram. Raises :class:`BadRequest` if there is none."""
+        """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""
         if self.continued is not None:
             return self.continued.space_time(**{"title": self.sentence} | options)
         return self.replay().space_time(**options)

@@ -1,7 +1,7 @@
-"""Searches the networks in turn, and finds the shortest failure.
+"""The top level of the model checker: alternates between the network models, and finds the shortest counterexample.
 
-All on one processor. Each half of the first worlds leads to more than 90% of all others, in locks and in elections, so
-that two processes would do the same work twice.
+The search uses one CPU core. In lock and election protocols, either half of the early states reaches more than 90% of
+all other states, so two processes would mostly duplicate each other's work.
 """
 
 from __future__ import annotations
@@ -37,56 +37,66 @@ from gostore.usercode.bounds import MEMORY_BYTES_MAX, Bounds, data_bytes, lift
 from gostore.viz.scene import plural
 
 FIRST_WORLDS: Final = 50_000
-"""Searched in the network that is likely to end first, before it is the turn of the other."""
+"""The number of states searched in the network model that is likely to finish first, before the other gets a turn."""
 
 GLANCE_WORLDS: Final = 2_000
-"""Searched before that in the growing network where power cuts multiply the worlds of the other: it may end at once."""
+"""The number of states searched in the ``growing`` network at the very start, if crashes are allowed.
+
+Crashes multiply the states of the other network model, whereas this search may finish immediately.
+"""
 
 SLICE_WORLDS: Final = 10_000
-"""Searched in one network after the other from then on."""
+"""The number of states that each network model searches per turn, once they alternate."""
 
 DOUBLES: Final = 1
-"""Messages that arrive twice in the network ``once``. In the other one, all may, and any number of times."""
+"""The number of duplicates allowed in the ``once`` network. The ``growing`` network allows any number."""
 
 WATCHED_WORLDS: Final = 50_000
-"""A search that ends earlier does not show how far it is. This is no time, so that a saved notebook looks the same
-everywhere."""
+"""The number of states after which a search starts to show its progress.
+
+The threshold is not a time, so that a saved notebook looks the same on every machine.
+"""
 
 INTERRUPTED: Final = "it was interrupted"
 
 SHORTER_MAX: Final = 4
-"""Worlds that are searched for a shorter failure, for each that was searched for the first one."""
+"""The search for a shorter counterexample may visit this many times as many states as the original search."""
 
 STUCK_WORLDS_MAX: Final = 60_000
-"""Searched for requests that wait for ever, once nothing else was found."""
+"""The maximum number of states searched for requests that wait for ever, once no other violation was found."""
 
 STEPS_MAX: Final = 50
-"""Of timers, and of crashes."""
+"""The largest value allowed for each of the arguments ``timers`` and ``crashes``."""
 
 CALLBACKS_EACH: Final = 10
-"""Calls of the classes for each world that may be searched; usual searches need one or two. A class whose messages are
-always new ones has thousands of them under way, and would be called with each in every world."""
+"""The number of callback executions allowed per state of ``worlds_max``. Typical searches need one or two.
+
+A protocol that keeps creating new messages has thousands in flight, and would be run on each in every state.
+"""
 CALLBACKS_MIN: Final = 10_000
 
 LOOK_WORLDS: Final = 1_000
-"""Searched, at most, before the limits of time and memory are looked at."""
+"""The maximum number of states searched between two checks of the time and memory limits."""
 
 LOOK_S: Final = 0.1
-"""How often they are looked at where worlds are slow: a callback may work for seconds."""
+"""The target interval between checks of the limits when states are slow to compute: a callback may take seconds."""
 
 SMALL_BYTES: Final = 1 << 26
-"""A search that has taken less is not why a callback gets no memory."""
+"""If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
 AnySearch = Search | PlainSearch
 
 
 def judges_of(check: Any, always: Invariant | None) -> tuple[Any, Invariant | None]:
-    """A check of the clients' answers or of deliveries, and an invariant. Raises :class:`ConfigError`."""
+    """Normalize the arguments ``check`` and ``always`` into a check of replies or deliveries, and an invariant.
+
+    A plain function passed as ``check`` is treated as the invariant. Raises :class:`ConfigError`.
+    """
     if is_own(check):
         return OwnModel(check), always
     if callable(check) and not isinstance(check, Delivered):
         if always is not None:
-            raise ConfigError("check and always are both functions: name one of them")
+            raise ConfigError("check and always are both functions: pass only one of them")
         return None, check
     return check, always
 
@@ -107,7 +117,7 @@ def search(
     limit_s: float,
     worlds_max: int,
 ) -> Exploration:
-    """See :func:`gostore.explore`."""
+    """Validate the arguments and run the model checker. :func:`gostore.explore` documents the arguments."""
     nodes, timers, crashes, limit_s, worlds_max = map(own_number, (nodes, timers, crashes, limit_s, worlds_max))
     check, always = judges_of(check, always)
     if always is not None and not callable(always):
@@ -125,18 +135,18 @@ def search(
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
     if type(worlds_max) is not int or worlds_max < 1:
         raise ConfigError(f"worlds_max = {worlds_max!r}: expected a number of worlds, 1 or more")
-    begun = time.monotonic()
-    start = getattr(start, "cluster", start)  # of a repeated run
-    found = setup(protocol, nodes, ask=ask, check=check, others=others, channels=channels, peek=peek, start=start)
-    course = _Course(found, Budget(timers, crashes), always, begun + limit_s, worlds_max)
+    started_s = time.monotonic()
+    start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
+    config = setup(protocol, nodes, ask=ask, check=check, others=others, channels=channels, peek=peek, start=start)
+    session = _Course(config, Budget(timers, crashes), always, started_s + limit_s, worlds_max)
     with Bounds(nodes).applied(), fewer_collections():
-        result = found.settled(course.run)
-    result.wall_s = time.monotonic() - begun
+        result = config.settled(session.run)
+    result.wall_s = time.monotonic() - started_s
     return result
 
 
 def has_no_effect(rules: Rules) -> bool:
-    """Whether messages arrive and none of them changes a node, or is answered."""
+    """Return whether messages were delivered, but none changed a node's state or caused any response."""
     arrived = [(state, outcome) for state, event, outcome in rules.nodes.callbacks_run() if event.kind == "message"]
     return bool(arrived) and not any(
         outcome.state != state or outcome.sent or seen_outside(outcome) for state, outcome in arrived
@@ -144,17 +154,20 @@ def has_no_effect(rules: Rules) -> bool:
 
 
 def _taken_bytes(memory: int) -> int:
-    """By the search. ``memory``: of the process, before it began."""
+    """Return the bytes that the search has allocated, given the process's ``memory`` use before it started."""
     return (data_bytes() or 0) - memory
 
 
 def _too_large(taken_bytes: int) -> str:
-    """Why it stops. It may take as much as a node's callbacks, and less where less is free."""
+    """Return the message for a search that ran out of memory.
+
+    A search may use as much as a node's callbacks may, or less if less is free.
+    """
     return f"it takes more than {min(taken_bytes, MEMORY_BYTES_MAX) / (1 << 30):.2g} GiB"
 
 
 def _lacks_memory(search: AnySearch, memory: int) -> bool:
-    """Whether a callback has failed because the search itself had most of the memory."""
+    """Return whether a callback raised ``MemoryError`` because the search itself had used up the memory."""
     failure = search.failure
     if failure is None or failure.kind != "failed" or "MemoryError" not in failure.what:
         return False
@@ -163,25 +176,28 @@ def _lacks_memory(search: AnySearch, memory: int) -> bool:
 
 @dataclass(slots=True)
 class _Course:
-    """One call of :func:`explore`."""
+    """The state of one call of :func:`explore`: its configuration, limits and running searches."""
 
-    found: Setup
+    config: Setup
     budget: Budget
     always: Invariant | None
     end_s: float
     worlds_max: int
     worlds: int = 0
-    """In searches that have ended."""
+    """The number of states visited by the searches that have already finished."""
     searches: list[AnySearch] = field(default_factory=list)
     stopped: str = ""
-    """Why the search is not complete."""
+    """The reason why the search stopped before it was complete, or ""."""
     repeats: bool = True
-    """Whether messages that arrive again can change anything."""
+    """Whether duplicated messages may change the protocol's behaviour."""
     _looked_s: float = 0.0
     _look_worlds: int = 1
 
     def run(self) -> Exploration:
-        """Raises :class:`~gostore.explore.nodes.Depends`, and is called again."""
+        """Run the searches for each kind of random sequence, and return the result.
+
+        If this raises :class:`~gostore.explore.apps.Depends`, the caller tracks more state and calls it again.
+        """
         self.worlds, self.stopped, self.repeats = 0, "", True
         memory = data_bytes() or 0
         ended: AnySearch | None = None
@@ -207,26 +223,29 @@ class _Course:
         return self._complete(ended)
 
     def _is_the_same(self, rules: Rules, answers: str) -> bool:
-        """Whether a complete search says what one with other random numbers would."""
-        others = self.found.rules(rules.network, self.budget, answers).nodes
-        looks_inside = self.always is not None and self.found.peek is None
+        """Return whether the completed search of ``rules`` also covers the random sequence ``answers``."""
+        others = self.config.rules(rules.network, self.budget, answers).nodes
+        looks_inside = self.always is not None and self.config.peek is None
         return chance_changes_nothing(rules.nodes, others, looks_inside=looks_inside)
 
     def _begin(self, answers: str) -> list[AnySearch]:
-        """The searches of all networks, first the one that is likely to end first."""
-        found, always = self.found, self.always
-        if found.channels == "fifo":
-            return [PlainSearch(found.rules("fifo", self.budget, answers), always)]
-        growing = GrowingSearch(found.rules("growing", self.budget, answers), always)
-        # Without power cuts, no request may wait for ever as long as no message is lost.
-        looks_for_stuck = found.check is not None and not self.budget.crashes
+        """Create one search for each applicable network model, with the one that is likely to finish first in front."""
+        config, always = self.config, self.always
+        if config.channels == "fifo":
+            return [PlainSearch(config.rules("fifo", self.budget, answers), always)]
+        growing = GrowingSearch(config.rules("growing", self.budget, answers), always)
+        # Without crashes, every request must get a reply as long as no message is lost.
+        looks_for_stuck = config.check is not None and not self.budget.crashes
         once = (ExactSearch if looks_for_stuck else Search)(growing.rules.again("once", self.budget), always)
-        # What timers send is sent again and again; in a network where it only arrives once, these are many messages.
+        # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
         repeats = self.budget.timers and any(state.timers for state in growing.rules.nodes.states)
         return [growing, once] if repeats else [once, growing]
 
     def _stuck(self) -> Exploration | None:
-        """Does a request wait for ever? Copies of messages could hide that, so that a network without any decides."""
+        """Look for a request that waits for ever, and return the counterexample or None.
+
+        Duplicates could mask such a deadlock, so this uses the network model without duplicates.
+        """
         most = min(STUCK_WORLDS_MAX, self.worlds_max)
         for search in self.searches:
             if isinstance(search, ExactSearch):
@@ -237,12 +256,12 @@ class _Course:
         return None
 
     def _advance(self, line: StatusLine, memory: int) -> AnySearch | None:
-        """The first search that has ended; None when all stopped before that."""
+        """Advance the searches in turn, and return the first to finish, or None if a limit stops them all."""
         nodes = self.searches[0].rules.nodes
         nodes.callbacks_max = max(CALLBACKS_EACH * self.worlds_max, CALLBACKS_MIN)
         try:
-            for place, most in self._turns():
-                search = self.searches[place]
+            for index, most in self._turns():
+                search = self.searches[index]
                 end = search.worlds + min(most, self.worlds_max - self._searched())
                 while search.worlds < end and not search.complete and search.failure is None:
                     search.advance(min(self._look_worlds, end - search.worlds))
@@ -263,7 +282,7 @@ class _Course:
             self.stopped = f"it has called the class more than {nodes.callbacks:,} times"
         except KeyboardInterrupt:
             self.stopped = INTERRUPTED
-        except MemoryError:  # before the next look
+        except MemoryError:  # memory ran out between two checks of the limits
             lift()
             self.stopped = _too_large(_taken_bytes(memory))
         finally:
@@ -271,7 +290,10 @@ class _Course:
         return None
 
     def _turns(self) -> Iterator[tuple[int, int]]:
-        """Which search is next, by its place, and for how many worlds. Never by time, so that all machines agree."""
+        """Yield the index of the search to run next, and the number of states in its turn.
+
+        The schedule never depends on time, so every machine gets the same result.
+        """
         last = len(self.searches) - 1
         if self.budget.crashes and isinstance(self.searches[last], GrowingSearch):
             yield last, GLANCE_WORLDS
@@ -281,11 +303,11 @@ class _Course:
             yield 0, SLICE_WORLDS
 
     def _searched(self) -> int:
-        """Worlds so far."""
+        """Return the total number of states visited so far."""
         return self.worlds + sum(search.worlds for search in self.searches)
 
     def _why_stop(self, memory: int) -> str:
-        """Limits other than the number of worlds; empty while the search may go on."""
+        """Return the reason to stop if the time or memory limit is exceeded, or "" if the search may continue."""
         if self._is_late():
             return "the time is over"
         if (taken_bytes := _taken_bytes(memory)) > MEMORY_BYTES_MAX:
@@ -293,14 +315,17 @@ class _Course:
         return ""
 
     def _is_late(self) -> bool:
-        """Whether the time is over. Sets how many worlds are searched until the next look."""
+        """Return whether the time limit has passed, and adapt the number of states searched until the next check."""
         now_s = time.monotonic()
         took_s, self._looked_s = now_s - self._looked_s, now_s
         self._look_worlds = min(LOOK_WORLDS, max(1, int(self._look_worlds * min(2.0, LOOK_S / max(took_s, 1e-9)))))
         return now_s > self.end_s
 
     def _is_enough(self, search: AnySearch) -> bool:
-        """Whether its network has repeated messages, or these change nothing. Otherwise a search with some follows."""
+        """Return whether a completed search is conclusive; if not, replace it with one that allows a duplicate.
+
+        It is conclusive if it already covers duplicates, if duplicates have no effect, or if it found a deadlock.
+        """
         rules = search.rules
         if rules.network != "once" or rules.budget.doubles:
             return True
@@ -318,9 +343,9 @@ class _Course:
     # results
 
     def _limits(self) -> str:
-        found, (timers, crashes, _) = self.found, self.budget
+        config, (timers, crashes, _) = self.config, self.budget
         timed = self._timed()
-        counts = [(len(found.names), "node"), (sum(map(len, found.asks)), "request"), (timers * timed, "timer"),
+        counts = [(len(config.names), "node"), (sum(map(len, config.asks)), "request"), (timers * timed, "timer"),
                   (crashes, "power cut")]  # fmt: skip
         return ", ".join(plural(count, word) for count, word in counts if count)
 
@@ -333,27 +358,27 @@ class _Course:
         sentence = f"No order of messages breaks it: {self._limits()}; {network}. {self.worlds:,} worlds, complete."
         if ended.rules.nodes.answers.used:
             sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
-        never = self._never(ended.rules)
+        never = self._vacuity_warning(ended.rules)
         if never or has_no_effect(ended.rules):
             sentence += f" But {never or 'no message changes anything'}."
-        # With more timers there might be an answer.
+        # A larger timer budget might allow a reply.
         never = "" if self._timed() else never
-        return self._nothing(Exploration(None, (), self.worlds, True, sentence, never=never))
+        return self._without_violation(Exploration(None, (), self.worlds, True, sentence, never=never))
 
-    def _nothing(self, result: Exploration) -> Exploration:
-        """A result without a failure, which knows what was searched."""
-        if self.found.start is None:
-            doubles = 0 if self.found.channels == "fifo" else DOUBLES
-            result._setup, result._always = self.found, self.always
+    def _without_violation(self, result: Exploration) -> Exploration:
+        """Attach the search's configuration to a result without a violation, and return that result."""
+        if self.config.start is None:
+            doubles = 0 if self.config.channels == "fifo" else DOUBLES
+            result._setup, result._always = self.config, self.always
             result._budget = self.budget._replace(doubles=doubles)
         return result
 
     def _timed(self) -> bool:
-        """Whether the class sets timers."""
+        """Return whether the protocol has set a timer in any state seen so far."""
         return any(state.timers for search in self.searches for state in search.rules.nodes.states)
 
-    def _never(self, rules: Rules) -> str:
-        """Something that should be possible and never happened."""
+    def _vacuity_warning(self, rules: Rules) -> str:
+        """Return a warning if the result is vacuous: nothing happened, or some request was never answered; else ""."""
         clients = rules.clients
         if not clients.asks and rules.nodes.callbacks <= rules.count:
             return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
@@ -370,45 +395,51 @@ class _Course:
         level = max(search.level for search in self.searches)
         if level > 0:
             sentence += f" All orders with up to {level - 1} timers and crashes were tried."
-        if self.stopped != INTERRUPTED and self.found.peek is None:
+        if self.stopped != INTERRUPTED and self.config.peek is None:
             network, answers = self.searches[0].rules.network, self.searches[0].rules.nodes.answers.kind
-            self.searches.clear()  # to have memory for another one
-            growing = growing_attribute(self.found.rules(network, self.budget._replace(crashes=0), answers))
+            self.searches.clear()  # free memory for the long random execution
+            growing = growing_attribute(self.config.rules(network, self.budget._replace(crashes=0), answers))
             sentence += f" It may never end: {growing}." if growing else ""
-        return self._nothing(Exploration(None, (), worlds, False, sentence))
+        return self._without_violation(Exploration(None, (), worlds, False, sentence))
 
     def _failure(self, search: AnySearch, failure: Failure) -> Exploration:
-        """Raises :class:`PolicyError` for a class that cannot even start, as a simulation does."""
+        """Shorten a counterexample and build the result that reports it.
+
+        Raises :class:`PolicyError`, as a simulation does, if the class fails while it starts.
+        """
         if failure.kind == "failed" and not failure.steps:
             raise PolicyError(failure.what)
         worlds = self._searched()
         rules, failure = self._shortest(search, failure)
-        found, what = self.found, failure.what
-        result = Exploration(what, tuple(texts_of(rules, failure.steps)), worlds, False, what)
-        result._setup, result._always = found, self.always
-        if found.start is None:
+        config, violation = self.config, failure.what
+        result = Exploration(violation, tuple(texts_of(rules, failure.steps)), worlds, False, violation)
+        result._setup, result._always = config, self.always
+        if config.start is None:
             result._token = self._token(rules, failure)
-            if failure.kind == "check":  # which says it best of a whole run
-                result.found = result.sentence = result.replay().violation or what
+            if failure.kind == "check":  # the check of a complete history gives the best description
+                result.found = result.sentence = result.replay().violation or violation
         else:
             result._later = self._token(rules, failure)
-            result.continued = Continued(found.start, rules, failure, self.always, found.peek)
+            result.continued = Continued(config.start, rules, failure, self.always, config.peek)
             if failure.kind == "check" and isinstance(rules.clients.judge, Requests):
-                judged = judged_history(history_after(found.start, rules, failure.steps), found.check)
+                judged = judged_history(history_after(config.start, rules, failure.steps), config.check)
                 result.found = result.sentence = judged.sentence
         return result
 
     def _token(self, rules: Rules, failure: Failure) -> Token:
-        found, steps = self.found, tell(rules, failure.steps)
-        classes = {name: hash_of(program) for name, program in zip(found.names, found.programs, strict=True)}
+        config, steps = self.config, tell(rules, failure.steps)
+        classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
         return Token(
-            len(found.names), found.channels, rules.network, rules.nodes.answers.kind, found.asks,
-            found.check if isinstance(found.check, str) else None, steps,
+            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
+            config.check if isinstance(config.check, str) else None, steps,
             failure.what, failure.kind, classes,
         )  # fmt: skip
 
     def _shortest(self, search: AnySearch, failure: Failure) -> tuple[Rules, Failure]:
-        """Search again in the order of steps, with no more timers and crashes than the failure uses."""
+        """Return the shortest counterexample that a bounded breadth-first search finds, with its rules.
+
+        That search allows no more timers and crashes than ``failure`` uses.
+        """
         failure = shortened(search.rules, failure, self.always)
         budget = Budget(*map(min, budget_of(failure.steps), search.rules.budget))
         rules = search.rules.again(search.rules.network, budget)

@@ -1,8 +1,9 @@
-"""A failure as a schedule: requests and faults with times, for a simulation and for the labs' "break it".
+"""Converts a counterexample into a schedule of timed requests and faults, for simulations and the labs' "break it".
 
-A schedule cannot say which message arrives next. It can say how long the messages of a link take: before each step, the
-links on which the step sends get a delay after which the message arrives when the failure needs it. A search knows no
-durations, and a simulation has timers; so the schedule counts only if it shows the same violation there.
+A schedule cannot choose which message arrives next, but it can set the latency of a link. Before each step, every link
+on which the step sends gets a delay that makes the message arrive when the counterexample needs it. The search has no
+durations, whereas a simulation has real timers, so a schedule is accepted only if simulating it reproduces the
+violation.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from gostore.sim import simulate
 from gostore.usercode.failures import collecting
 
 STEP_S: Final = 0.1
-"""Between two steps. Messages without a delay take a hundredth of it."""
+"""The time between two steps of a schedule. A message without an injected delay takes a hundredth of this."""
 
 SEED: Final = 1
 
@@ -29,33 +30,33 @@ Steps = list[tuple[Any, ...]]
 
 
 def schedule_of(token: Token, found: Setup, always: Invariant | None) -> Steps | None:
-    """None where requests, delays and power cuts cannot express the failure."""
+    """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot."""
     if found.peek is not None or any(kind == "timer" or cut for kind, _, _, cut in token.steps):
         return None
-    steps = _written(token, found)
-    return steps if len(steps) <= STEPS_MAX and _shows(steps, found, always) else None
+    steps = _build_schedule(token, found)
+    return steps if len(steps) <= STEPS_MAX and _reproduces(steps, found, always) else None
 
 
-def _written(token: Token, found: Setup) -> Steps:
-    names = found.names
-    walk = Walk(found.rules(token.network, budget_of(token.steps), token.answers))
+def _build_schedule(token: Token, config: Setup) -> Steps:
+    names = config.names
+    walk = Walk(config.rules(token.network, budget_of(token.steps), token.answers))
     last = len(token.steps)
     arrives: dict[tuple[int, int], list[int]] = {}
-    """A message, as its sender and place -> the steps in which it arrives."""
+    """Maps a message, as (sender, index among its messages), to the numbers of the steps in which it arrives."""
     for number, (kind, _, what, _) in enumerate(token.steps, 1):
         if kind in ("message", "double"):
             arrives.setdefault((what[0], what[1]), []).append(number)
     schedule: Steps = []
     active: dict[tuple[int, str], tuple[int, bool]] = {}
-    """Link -> how many steps its messages take now, and whether they come twice."""
+    """Maps each link to its current delay, counted in steps, and whether it duplicates messages."""
     for number, step in enumerate(walk.along(map(walk.step_of, token.steps)), 1):
         node = step.node
         outcome = walk.rules.outcome(walk.world, step)
         wanted: dict[tuple[int, str], tuple[int, bool]] = {}
-        for place, message in enumerate(outcome.sent, len(walk.sent[node])):
-            when = arrives.get((node, place), [])
+        for index, message in enumerate(outcome.sent, len(walk.sent[node])):
+            when = arrives.get((node, index), [])
             to = names[walk.rules.nodes.messages[message].to]
-            until = when[0] if when else last + 2  # one that never arrives is late for the end
+            until = when[0] if when else last + 2  # a message that is never delivered arrives after the end
             wanted.setdefault((node, to), (until - number, len(when) > 1))
         at_s = round(number * STEP_S, 3)
         before_s = round(at_s - STEP_S / 2, 3)
@@ -69,12 +70,12 @@ def _written(token: Token, found: Setup) -> Steps:
                 if twice:
                     schedule.append((before_s, "duplicate", 1.0, link))
         active |= wanted
-        schedule += [(at_s, *happens) for happens in _happening(token, walk, step)]
+        schedule += [(at_s, *happens) for happens in _entries_for(token, walk, step)]
     return schedule
 
 
-def _happening(token: Token, walk: Walk, step: Step) -> Steps:
-    """The request or the power cut of a step."""
+def _entries_for(token: Token, walk: Walk, step: Step) -> Steps:
+    """Return the schedule entries, without times, for a step's client request, crash or restart."""
     kind, node, what, _ = step
     rules, world, name = walk.rules, walk.world, walk.rules.nodes.names[node]
     if kind == "request":
@@ -84,13 +85,13 @@ def _happening(token: Token, walk: Walk, step: Step) -> Steps:
     return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
 
 
-def _shows(schedule: Steps, found: Setup, always: Invariant | None) -> bool:
-    """Whether a simulation of the schedule breaks the same check."""
-    programs: Any = dict(zip(found.names, found.programs, strict=True))
+def _reproduces(schedule: Steps, config: Setup, always: Invariant | None) -> bool:
+    """Return whether simulating ``schedule`` violates the same check or invariant as the counterexample."""
+    programs: Any = dict(zip(config.names, config.programs, strict=True))
     others = {name: program for name, program in programs.items() if program is not programs["n1"]}
     with (
-        collecting(),  # what it finds is the search's
-        simulate(len(programs), protocol=programs["n1"], others=others, channels=found.channels, seed=SEED) as cluster,
+        collecting(),  # do not report node failures here; the search has already reported them
+        simulate(len(programs), protocol=programs["n1"], others=others, channels=config.channels, seed=SEED) as cluster,
     ):
         if always is not None:
             cluster.always(always)
@@ -102,6 +103,6 @@ def _shows(schedule: Steps, found: Setup, always: Invariant | None) -> bool:
             return False
         if cluster.failures:
             return True
-        if isinstance(found.check, Delivered):
-            return bool(found.check(cluster.deliveries))
-        return found.check is not None and check_run(cluster, found.check).verdict == "not"
+        if isinstance(config.check, Delivered):
+            return bool(config.check(cluster.deliveries))
+        return config.check is not None and check_run(cluster, config.check).verdict == "not"

@@ -1,15 +1,15 @@
-"""Searches all worlds that can follow from a first one.
+"""Explore all global states that are reachable from an initial state, skipping those that another state subsumes.
 
-A world is two numbers. Its *key* has the states of nodes and clients, with some bits for each, so that a step is an
-addition. Its *mask* has one bit for each message under way, and one for each timer, crash and duplicate that may still
-happen.
+A global state ("world") is encoded as two integers. Its *key* packs the state numbers of the nodes and the clients into
+bit fields, so a step is an addition. Its *mask* has one bit for each message in flight, and one for each timer expiry,
+crash and duplicate that the budget still allows.
 
-**A world covers another one** with the same key if its mask has all bits of the other. Everything that can happen in
-the other world can then happen in this one, too, because messages need not arrive. The search leaves out covered
-worlds, also those that are covered while they wait.
+**A state subsumes another state** with the same key if its mask includes all bits of the other's. Every execution from
+the other state is then possible from this one too, because messages need not arrive. The search skips subsumed states,
+including those that become subsumed while they are queued.
 
-Worlds are searched in the order of the budgets that were spent: first those without timers and crashes, then those with
-one, and so on. With equal numbers, a timer and a crash come before two timers, because they find more failures.
+States are searched in the order of the budget spent: first those without timers and crashes, then those with one, and
+so on. For equal totals, a timer and a crash come before two timers, because that combination finds more violations.
 """
 
 from __future__ import annotations
@@ -25,20 +25,23 @@ from gostore.explore.nodes import Event, Outcome
 from gostore.explore.world import Broken, Budget, Rules, Step, World
 
 NODE_BITS: Final = 24
-"""Bits of a key for the state of one node."""
+"""The number of bits that one node's state number occupies in the key of a global state."""
 
 COVERS_MAX: Final = 32
-"""Masks of one key that are compared with each other. If there are more, only equal ones are found, because comparing
-would take longer than it saves."""
+"""The maximum number of masks per key that are tested for subsumption.
+
+Beyond this, only equal masks are detected, because the tests would cost more time than they save.
+"""
 
 Invariant = Callable[[Mapping[str, Any]], object]
 
 
 @dataclass(slots=True)
 class Failure:
-    """What is wrong, and the steps that led to it.
+    """A counterexample: the description of a violation (``what``), and the steps that lead to it.
 
-    ``kind``: ``check``, ``always``, ``failed`` (an exception in the class) or ``waits`` (a request without an answer).
+    ``kind`` is ``check``, ``always`` (the invariant), ``failed`` (an exception in the class) or ``waits`` (a request
+    that never gets a reply).
     """
 
     what: str
@@ -47,11 +50,12 @@ class Failure:
 
 
 class Advance(NamedTuple):
-    """The effect of an event in one state of a node.
+    """The precomputed effect of one event in one node state, as changes to the key and mask of a global state.
 
-    ``added``: change of the key. ``sent``: bits of new messages. ``gone``: bit of the message that arrived.
-    ``outcomes``: those that clients see. ``cost``: bits of the budgets that pay, each of them once. ``ends``: the node
-    loses its power after the first outcome.
+    ``added`` is added to the key. ``sent`` has the bits of the new messages, and ``gone`` the bit of the consumed
+    message. ``outcomes`` holds the outcomes that clients may observe. ``cost`` has the bits of each budget from which
+    the step uses one unit. ``ends`` is true if the step includes a crash of the node: after the first outcome if there
+    are two, otherwise before.
     """
 
     added: int
@@ -64,37 +68,42 @@ class Advance(NamedTuple):
 
 @dataclass(slots=True)
 class _State:
-    """What is known about one state of a node. ``useless``: messages that change nothing in it.
+    """The cached moves for one node state. Sets of messages are bit masks.
 
-    ``moves``: messages that may arrive -> their effects: free ones, and those that a budget pays. ``others``: timers
-    and restarts.
+    ``useless`` is the set of messages that have no effect in this state. ``moves`` maps a set of deliverable messages
+    to their effects: a list of free moves, and a list of moves that use the budget. ``others`` holds the moves for
+    timers and restarts.
     """
 
     node: int
     useless: int = 0
     moves: dict[int, tuple[list[Advance], list[Advance]]] = field(default_factory=dict)
     each: dict[int, list[Advance]] = field(default_factory=dict)
-    """The same for each single message."""
+    """Maps the bit of a single message to its moves: the free one first, then those that use the budget."""
     others: list[Advance] = field(default_factory=list)
     asked: dict[int, list[Advance]] = field(default_factory=dict)
     waits: bool = False
-    """Whether a timer is set."""
+    """Whether the node has a pending timer or is down, so that the global state is not quiescent."""
     number: int = -1
     known: int = 0
-    """Messages whose effect on the state is known. ``echoing``: it does not change, but there is an answer. ``moving``:
-    it changes."""
+    """The messages whose effect in this state has been classified.
+
+    Those in ``echoing`` cause messages to be sent but leave the state unchanged. Those in ``moving`` change the state
+    or have other effects.
+    """
     echoing: int = 0
     moving: int = 0
     telling: int = 0
-    """Messages with effects that clients see."""
+    """The messages whose delivery has effects that clients observe."""
     echoes: dict[int, int] = field(default_factory=dict)
-    """Answered messages -> the bits of the answers."""
+    """Maps a set of ``echoing`` messages to the set of messages that the node sends in response."""
 
 
 class Search:
-    """A search of all worlds, in a network in which messages can overtake each other.
+    """A breadth-first search of all reachable global states, for a network that can reorder messages.
 
-    ``below``: find only failures that use all budgets and have fewer steps than this, the shortest first.
+    If ``below`` is given, the search looks only for counterexamples that use the whole budget and have fewer steps than
+    ``below``, shortest first.
     """
 
     def __init__(self, rules: Rules, always: Invariant | None = None, *, below: int | None = None) -> None:
@@ -102,23 +111,23 @@ class Search:
         self._below = below
         self._depth = self._edge = 0
         self._ends = False
-        """Whether only one step is left. Its result is judged but not searched."""
+        """Whether only one step remains before the depth limit. Its successors are checked but not expanded."""
         self.failure: Failure | None = None
         self.complete = False
         self._again = rules.network == "growing"
         self._always = always
         self._told: dict[tuple[int, tuple[Outcome, ...]], int] = {}
-        """(Clients, what they see) -> the change of the key."""
+        """Maps (client state, observable outcomes) to the resulting change of the key."""
         self._judged: dict[int, str] = {}
-        """States of all nodes -> the answer of the invariant."""
+        """Caches the invariant's verdict for each combination of node states."""
         budget = rules.budget
         self._head = sum(budget)
-        """Number of budget bits. The bits of the messages follow them."""
+        """The number of budget bits at the low end of a mask. The message bits follow them."""
         self._timers = (1 << budget.timers) - 1
         self._crashes = ((1 << budget.crashes) - 1) << budget.timers
         self._doubles = ((1 << budget.doubles) - 1) << budget.timers + budget.crashes
         self._lowest = sum(bits & -bits for bits in (self._timers, self._crashes, self._doubles))
-        """The last bit that is left of each budget."""
+        """The lowest bit of each budget field, which is set while any of that budget remains."""
         self._top = NODE_BITS * rules.count
         self._inbox = [0] * rules.count
         self._numbered = self._copied = 0
@@ -127,17 +136,17 @@ class Search:
         self._masks: list[int] = []
         self._parents: list[int] = []
         self._seen: dict[Any, Any] = {}
-        """Key -> the masks that are not covered: a single one, a list, or a set if there are many."""
+        """Maps each key to its masks that are not subsumed: a single mask, a list, or a set if there are many."""
         self._used = _in_order(budget)
-        """Budgets that are left, as bits of a mask -> (place in the search, how much was used)."""
+        """Maps the remaining budget, as mask bits, to (rank in the search order, total amount used)."""
         self._levels: list[list[int]] = [[] for _ in self._used]
-        self._level = self._place = 0
+        self._level = self._position = 0
         try:
             first = rules.first()
         except Broken as error:
             self.failure = Failure(str(error), error.kind, [])
             return
-        self._arrive(*self._numbers_of(first), -1)
+        self._enqueue(*self._numbers_of(first), -1)
 
     @property
     def worlds(self) -> int:
@@ -145,35 +154,38 @@ class Search:
 
     @property
     def level(self) -> int:
-        """Number of timers and crashes in the worlds that are searched now."""
+        """The total number of timers, crashes and duplicates used in the states that are now being expanded."""
         return next(used for level, used in self._used.values() if level == self._level)
 
-    def _is_too_far(self, place: int, index: int) -> bool:
-        """Whether all failures after this world have too many steps. ``place``: of the next world."""
+    def _is_too_far(self, position: int, index: int) -> bool:
+        """Return whether every counterexample through the state ``index`` would exceed the depth limit.
+
+        ``position`` is the queue position of the next state, from which the current depth is tracked.
+        """
         assert self._below is not None
-        if place > self._edge:
+        if position > self._edge:
             self._depth, self._edge = self._depth + 1, len(self._levels[0])
         left = (self._masks[index] & (1 << self._head) - 1).bit_count()
         self._ends = self._depth + 1 == self._below
         return self._depth + max(left, 1) > self._below
 
-    # a world as two numbers
+    # a global state as a key and a mask
 
     def _numbers_of(self, world: World) -> tuple[int, int]:
         key = world.clients << self._top
-        for place, state in enumerate(world.nodes):
-            key |= state << place * NODE_BITS
+        for node, state in enumerate(world.nodes):
+            key |= state << node * NODE_BITS
         mask = int(world.under_way) << self._head
-        at = 0
+        offset = 0
         for size, left in zip(self.rules.budget, world.left, strict=True):
-            mask |= (1 << left) - 1 << at
-            at += size
+            mask |= (1 << left) - 1 << offset
+            offset += size
         self._number_messages()
         return key, mask
 
     def _world_of(self, index: int) -> World:
         key, mask = self._numbers_at(index)
-        nodes = tuple(key >> place * NODE_BITS & (1 << NODE_BITS) - 1 for place in range(self.rules.count))
+        nodes = tuple(key >> node * NODE_BITS & (1 << NODE_BITS) - 1 for node in range(self.rules.count))
         left = Budget(*((mask & bits).bit_count() for bits in (self._timers, self._crashes, self._doubles)))
         return World(nodes, key >> self._top, mask >> self._head, left)
 
@@ -192,42 +204,45 @@ class Search:
     # the search
 
     def advance(self, worlds: int) -> None:
-        """Continue until this number of worlds was added, a failure was found, or no world is left."""
+        """Continue until ``worlds`` more states have been added, a violation is found, or the search is complete."""
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self._level]
-            if self._place < len(waiting):
-                self._level_on(waiting, end)
+            if self._position < len(waiting):
+                self._expand(waiting, end)
             elif self._level < len(self._levels) - 1:
                 self._levels[self._level] = []
-                self._level, self._place = self._level + 1, 0
+                self._level, self._position = self._level + 1, 0
             else:
                 self.complete = True
 
-    def _level_on(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
-        """The innermost loop, with more than a million steps per second."""
+    def _expand(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
+        """Expand the states queued in ``waiting`` until ``end`` states are known or a violation is found.
+
+        This is the innermost loop, which takes more than a million steps per second.
+        """
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         low, top, inbox, again = (1 << NODE_BITS) - 1, self._top, self._inbox, self._again
-        shifts = [place * NODE_BITS for place in range(self.rules.count)]
+        shifts = [node * NODE_BITS for node in range(self.rules.count)]
         nodes_only = (1 << top) - 1
         judged = self._judged if self._always is not None else None
         can_ask, told = self.rules.clients.can_ask, self._told
-        place, shortest = self._place, self._below is not None
-        while place < len(waiting) and len(keys) < end and self.failure is None:
-            index = waiting[place]
-            place += 1
+        position, shortest = self._position, self._below is not None
+        while position < len(waiting) and len(keys) < end and self.failure is None:
+            index = waiting[position]
+            position += 1
             key, mask = keys[index], masks[index]
             if not shortest:
-                held = seen[key]
-                if held != mask if held.__class__ is int else mask not in held:
-                    continue  # covered by a world that was found later
-            if shortest and self._is_too_far(place, index):
+                known_masks = seen[key]
+                if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
+                    continue  # subsumed by a state that was found later
+            if shortest and self._is_too_far(position, index):
                 continue
             last, before, told_before = self._latest(index, key)
             quiet = True
             for node, shift in enumerate(shifts):
                 number = key >> shift & low
-                state = states.get(number) or self._meet(number, node)
+                state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
                 if left:
                     quiet = False
@@ -245,33 +260,33 @@ class Search:
                         if outcomes:
                             change = told.get((key >> top, outcomes))
                             if change is None:
-                                change = self._tell(key, node, outcomes, False, index)
+                                change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
                                     break
                             after += change
                         if self._ends and (judged is None or after & nodes_only in judged):
                             continue
-                        held = seen.get(after)
-                        if held is None:
+                        known_masks = seen.get(after)
+                        if known_masks is None:
                             seen[after] = now
-                        elif held.__class__ is int:
-                            if now | held == held:
+                        elif known_masks.__class__ is int:
+                            if now | known_masks == known_masks:
                                 continue
-                            seen[after] = now if now | held == now else [held, now]
-                        elif held.__class__ is set:
-                            if now in held:
+                            seen[after] = now if now | known_masks == now else [known_masks, now]
+                        elif known_masks.__class__ is set:
+                            if now in known_masks:
                                 continue
-                            held.add(now)
+                            known_masks.add(now)
                         else:
-                            for other in held:
+                            for other in known_masks:
                                 if now | other == other:
                                     break
                             else:
-                                held[:] = [other for other in held if now | other != now]
-                                held.append(now)
+                                known_masks[:] = [other for other in known_masks if now | other != now]
+                                known_masks.append(now)
                                 other = -1
-                                if len(held) > COVERS_MAX:
-                                    seen[after] = set(held)
+                                if len(known_masks) > COVERS_MAX:
+                                    seen[after] = set(known_masks)
                             if other != -1:
                                 continue
                         waiting.append(len(keys))
@@ -281,25 +296,25 @@ class Search:
                         if judged is not None and after & nodes_only not in judged and self._judge(after):
                             break
                     if costly:
-                        self._pay(key, mask, index, node, costly)
+                        self._apply_budgeted(key, mask, index, node, costly)
                 if state.others:
-                    self._pay(key, mask, index, node, state.others)
+                    self._apply_budgeted(key, mask, index, node, state.others)
                 quiet = quiet and not state.waits
             front = key >> top
             for client in can_ask(front):
                 quiet = False
                 self._ask(key, mask, index, front, client)
             if quiet and self.failure is None and mask & self._crashes == self._crashes:
-                wrong = self.rules.clients.at_end(front)
-                if wrong:
-                    self._fail(wrong, "waits", index)
-        self._place = place
+                violation = self.rules.clients.at_end(front)
+                if violation:
+                    self._fail(violation, "waits", index)
+        self._position = position
 
     def _latest(self, index: int, key: int) -> tuple[int, int, bool]:
-        """The node that made the latest step, the messages before that step, and whether clients saw an effect.
+        """Return the node of the step that led to this state, the mask before it, and whether the clients changed.
 
-        Two steps of different nodes lead to the same world in either order. After the step of a node, the search
-        therefore leaves out steps of earlier nodes that were possible before: it tries them in the other order anyway.
+        This supports partial-order reduction. Steps of two different nodes commute, so after a step of one node the
+        search skips steps of lower-numbered nodes that were already enabled. It tries them in the other order anyway.
         """
         parent = self._parents[index]
         if parent < 0:
@@ -308,19 +323,19 @@ class Search:
         nodes = changed & (1 << self._top) - 1
         return (nodes.bit_length() - 1) // NODE_BITS, self._masks[parent], changed != nodes
 
-    def _arrive(self, key: int, mask: int, index: int) -> None:
-        """Add a world if it is new. :meth:`_level_on` contains the same code, for speed."""
+    def _enqueue(self, key: int, mask: int, index: int) -> None:
+        """Queue a global state unless it is known or subsumed. :meth:`_expand` inlines the same logic for speed."""
         if self._ends and (self._always is None or key & (1 << self._top) - 1 in self._judged):
             return
-        held = self._seen.get(key)
-        if held is None:
+        known_masks = self._seen.get(key)
+        if known_masks is None:
             self._seen[key] = mask
-        elif isinstance(held, set):
-            if mask in held:
+        elif isinstance(known_masks, set):
+            if mask in known_masks:
                 return
-            held.add(mask)
+            known_masks.add(mask)
         else:
-            masks = held if isinstance(held, list) else [held]
+            masks = known_masks if isinstance(known_masks, list) else [known_masks]
             for other in masks:
                 if mask | other == other:
                     return
@@ -334,8 +349,11 @@ class Search:
         if self._always is not None and key & (1 << self._top) - 1 not in self._judged:
             self._judge(key)
 
-    def _pay(self, key: int, mask: int, index: int, node: int, moves: list[Advance]) -> None:
-        """Steps that a budget pays for. Only starting a node without power is free."""
+    def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[Advance]) -> None:
+        """Queue the successors for those ``moves`` that the remaining budget allows.
+
+        All of them use some budget, except for starting a node that is down.
+        """
         for added, sent, outcomes, gone, cost, ends in moves:
             left, last = mask & cost, self._lowest & cost
             if left & last != last or self.failure is not None:
@@ -344,12 +362,12 @@ class Search:
                 gone = self._last_copy(mask, gone)
             now = mask ^ gone ^ left | (left ^ last) >> 1
             now = now | sent if self._again or not now & sent else self._put(now, sent)
-            change = self._tell(key, node, outcomes, ends, index) if outcomes or ends else 0
+            change = self._update_clients(key, node, outcomes, ends, index) if outcomes or ends else 0
             if change is not None:
-                self._arrive(key + added + change, now, index)
+                self._enqueue(key + added + change, now, index)
 
     def _ask(self, key: int, mask: int, index: int, front: int, client: int) -> None:
-        """A client sends its next request."""
+        """Queue the successors in which ``client`` sends its next request."""
         clients = self.rules.clients
         node = clients.asks[client][0].node
         number = key >> node * NODE_BITS & (1 << NODE_BITS) - 1
@@ -367,31 +385,31 @@ class Search:
             ]
         key += clients.asked(front, client) - front << self._top
         added, sent, outcomes, *_ = moves[0]
-        change = self._tell(key, node, outcomes, False, index) if outcomes else 0
+        change = self._update_clients(key, node, outcomes, False, index) if outcomes else 0
         if change is not None:
             now = mask | sent if self._again or not mask & sent else self._put(mask, sent)
-            self._arrive(key + added + change, now, index)
-        self._pay(key, mask, index, node, moves[1:])
+            self._enqueue(key + added + change, now, index)
+        self._apply_budgeted(key, mask, index, node, moves[1:])
 
-    # the possible steps in a state
+    # the moves in a node state
 
     def _outcome(self, number: int, event: Event) -> Outcome:
         outcome = self.rules.nodes.after(number, event)
         self._number_messages()
         return outcome
 
-    def _meet(self, number: int, node: int) -> _State:
+    def _prepare_state(self, number: int, node: int) -> _State:
         state = self._states[number] = _State(node, number=number)
-        held = self.rules.nodes.states[number]
-        if held.app < 0:  # the search began at a moment of a simulation in which the node was down
+        node_state = self.rules.nodes.states[number]
+        if node_state.app < 0:  # the search started from a simulation in which the node was down
             state.useless = state.known = -1
             state.waits = True
             state.others = [self._move(number, node, self._outcome(number, Event("start")), 0, 0)]
             return state
-        state.waits = bool(held.timers)
+        state.waits = bool(node_state.timers)
         if self._timers:
-            for place in held.due():
-                outcome = self._outcome(number, Event("timer", held.timers[place][0]))
+            for index in node_state.due():
+                outcome = self._outcome(number, Event("timer", node_state.timers[index][0]))
                 state.others.append(self._move(number, node, outcome, 0, self._timers))
                 state.others += self._cuts(number, node, outcome, 0, self._timers)
         if self._crashes:
@@ -400,25 +418,28 @@ class Search:
         return state
 
     def _moves(self, number: int, state: _State, left: int) -> tuple[list[Advance], list[Advance]]:
-        """The effects of each of these messages. Messages without an effect are remembered."""
+        """Compute and cache the free and the budgeted moves for delivering each message in the bit set ``left``."""
         moves: list[Advance] = []
         costly: list[Advance] = []
         rest = left
         while rest:
             bit = rest & -rest
             rest ^= bit
-            found = state.each.get(bit)
-            if found is None:
-                found = state.each[bit] = self._arriving(number, state, bit)
-            if found:
-                moves.append(found[0])
-                if len(found) > 1:
-                    costly += found[1:]
+            message_moves = state.each.get(bit)
+            if message_moves is None:
+                message_moves = state.each[bit] = self._arriving(number, state, bit)
+            if message_moves:
+                moves.append(message_moves[0])
+                if len(message_moves) > 1:
+                    costly += message_moves[1:]
         state.moves[left] = moves, costly
         return moves, costly
 
     def _arriving(self, number: int, state: _State, bit: int) -> list[Advance]:
-        """The effects of one message: the usual arrival, followed by those that a budget pays."""
+        """Return the moves for one message: normal delivery first, then the variants that use the budget.
+
+        A message without any effect has no moves, and is marked as useless in this state.
+        """
         message = self.rules.nodes.original(bit.bit_length() - 1 - self._head)
         outcome = self._outcome(number, Event("message", message))
         if outcome.state == number and not outcome.sent and not seen_outside(outcome):
@@ -429,7 +450,9 @@ class Search:
         move = self._move(number, state.node, outcome, bit, 0)
         moves = [move, *self._cuts(number, state.node, outcome, 0 if self._again else bit)]
         if self._doubles:
-            moves = [way for one in moves for way in (one, one._replace(gone=0, cost=one.cost | self._doubles))]
+            moves = [
+                variant for base in moves for variant in (base, base._replace(gone=0, cost=base.cost | self._doubles))
+            ]
         return moves
 
     def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> Advance:
@@ -437,14 +460,17 @@ class Search:
         return Advance(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
 
     def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[Advance]:
-        """The node loses its power before a save is on the disk, and starts again. ``cost``: of what it was doing."""
-        found = []
+        """Return the moves in which the node crashes before one of the outcome's saves is on disk, and restarts.
+
+        ``cost`` is the budget that the interrupted step itself uses.
+        """
+        moves = []
         for cut in outcome.cuts if self._crashes else ():
             started = self._outcome(cut.state, Event("start"))
             added = started.state - number << node * NODE_BITS
             sent = self._sent(cut) | self._sent(started)
-            found.append(Advance(added, sent, (cut, started), gone, self._crashes | cost, True))
-        return found
+            moves.append(Advance(added, sent, (cut, started), gone, self._crashes | cost, True))
+        return moves
 
     def _sent(self, outcome: Outcome) -> int:
         sent = 0
@@ -453,7 +479,7 @@ class Search:
         return sent
 
     def _put(self, mask: int, sent: int) -> int:
-        """Add sent messages to a mask. If an equal message is under way already, add another copy."""
+        """Return ``mask`` with the messages ``sent`` added. One that is already in flight is added as another copy."""
         while sent:
             bit = sent & -sent
             sent ^= bit
@@ -464,38 +490,44 @@ class Search:
         return mask
 
     def _last_copy(self, mask: int, bit: int) -> int:
-        """Of equal messages, the last copy arrives first, so that worlds with the same messages are equal."""
+        """Return the bit of the last copy in flight of a message.
+
+        Delivering that copy first makes states with the same messages compare equal.
+        """
         while mask & (after := 1 << self.rules.nodes.another(bit.bit_length() - 1 - self._head) + self._head):
             bit = after
         return bit
 
-    # what is wrong
+    # violations
 
-    def _tell(self, key: int, node: int, outcomes: tuple[Outcome, ...], ends: bool, index: int) -> int | None:
-        """The change of the key after replies, deliveries and the end of a node; None if they show a failure."""
+    def _update_clients(self, key: int, node: int, outcomes: tuple[Outcome, ...], ends: bool, index: int) -> int | None:
+        """Apply a step's replies, deliveries and crash to the clients, and return the change of the key.
+
+        If the step causes a violation, record the counterexample and return None.
+        """
         clients = self.rules.clients
         first = key >> self._top
         front = clients.ended(first, node) if ends and len(outcomes) < 2 else first
-        for place, outcome in enumerate(outcomes):
-            told = clients.told(front, node, outcome.told)
-            if outcome.failed is not None or isinstance(told, Rejection):
+        for position, outcome in enumerate(outcomes):
+            successor = clients.told(front, node, outcome.told)
+            if outcome.failed is not None or isinstance(successor, Rejection):
                 self._fail("", "broken", index)
                 return None
-            front = clients.ended(told, node) if ends and place == 0 and len(outcomes) > 1 else told
+            front = clients.ended(successor, node) if ends and position == 0 and len(outcomes) > 1 else successor
         change = front - first << self._top
         if not ends:
             self._told[first, outcomes] = change
         return change
 
     def _judge(self, key: int) -> bool:
-        """Whether the latest world breaks the invariant."""
+        """Check the invariant in the state that was added last. If it is violated, record that and return True."""
         assert self._always is not None
-        nodes = [key >> place & (1 << NODE_BITS) - 1 for place in range(0, self._top, NODE_BITS)]
-        wrong = judged(self._always, self.rules.apps(nodes))
-        self._judged[key & (1 << self._top) - 1] = wrong
-        if wrong:
-            self._fail(wrong, "always", self.worlds - 1)
-        return bool(wrong)
+        nodes = [key >> shift & (1 << NODE_BITS) - 1 for shift in range(0, self._top, NODE_BITS)]
+        violation = judged(self._always, self.rules.apps(nodes))
+        self._judged[key & (1 << self._top) - 1] = violation
+        if violation:
+            self._fail(violation, "always", self.worlds - 1)
+        return bool(violation)
 
     def _fail(self, what: str, kind: str, index: int) -> None:
         steps = self._path(index)
@@ -506,7 +538,7 @@ class Search:
         self.failure = Failure(what, kind, steps)
 
     def _path(self, index: int) -> list[Step]:
-        """The steps that lead to a world."""
+        """Return the steps from the initial state to the state ``index``."""
         parents: list[int] = []
         while index >= 0:
             parents.append(index)
@@ -517,11 +549,11 @@ class Search:
         return steps + self._echoes(parents[0])
 
     def _echoes(self, index: int) -> list[Step]:
-        """Steps that were taken before the search of a world because they only add messages."""
+        """Return the deliveries that were applied eagerly to the state ``index``, because they only add messages."""
         return []
 
     def _found_as(self, index: int) -> tuple[int, int]:
-        """The two numbers of a world when it was found."""
+        """Return the key and mask that the state ``index`` had when it was found, before any eager deliveries."""
         return self._numbers_at(index)
 
     def _step_between(self, parent: int, index: int) -> Step:
@@ -535,7 +567,7 @@ class Search:
         raise AssertionError("the search and its rules differ")
 
     def _last(self, world: World) -> tuple[Step, Broken]:
-        """The step that fails in this world."""
+        """Return the first enabled step in ``world`` that causes a violation, together with its error."""
         for step in self.rules.steps(world):
             try:
                 self.rules.after(world, step)
@@ -545,25 +577,25 @@ class Search:
 
 
 def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
-    ways = list(product(*(range(most + 1) for most in budget)))
-    ways.sort(key=lambda used: (sum(used), max(used)))
-    found = {}
-    for place, used in enumerate(ways):
-        bits = at = 0
-        for most, one in zip(budget, used, strict=True):
-            bits |= (1 << most - one) - 1 << at
-            at += most
-        found[bits] = place, sum(used)
-    return found
+    usages = list(product(*(range(most + 1) for most in budget)))
+    usages.sort(key=lambda used: (sum(used), max(used)))
+    ranks = {}
+    for rank, used in enumerate(usages):
+        bits = offset = 0
+        for most, spent in zip(budget, used, strict=True):
+            bits |= (1 << most - spent) - 1 << offset
+            offset += most
+        ranks[bits] = rank, sum(used)
+    return ranks
 
 
 def seen_outside(outcome: Outcome) -> bool:
-    """Whether clients or the application see an effect. An exception counts."""
+    """Return whether an outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
     return bool(outcome.told.replies or outcome.told.delivered or outcome.failed)
 
 
 def judged(always: Invariant, apps: Mapping[str, Any]) -> str:
-    """The answer of an invariant about the nodes' objects; empty if it holds."""
+    """Evaluate the invariant ``always`` on the nodes' objects; return the violation, or "" if it holds."""
     try:
         return broken(always, apps)
     except AssertionError as error:

@@ -1,4 +1,4 @@
-"""What is explored: the classes, their clients and the check. Makes the rules of a world from it."""
+"""The validated configuration of a search (classes, clients and property), from which its rules are built."""
 
 from __future__ import annotations
 
@@ -21,14 +21,17 @@ if TYPE_CHECKING:
     from gostore.sim.protocols import SimProtocolCluster
 
 PARTS_MAX: Final = 100
-"""Global variables and class attributes that change."""
+"""The maximum number of times that a search restarts to track another global variable or class attribute."""
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """``programs``: the class of each node. ``asks``: the requests of each client."""
+    """The configuration of a search: the nodes, their classes, the clients and the property to check.
+
+    ``programs`` holds the class of each node, and ``asks`` the requests of each client.
+    """
 
     names: tuple[str, ...]
     programs: tuple[Runnable, ...]
@@ -40,11 +43,14 @@ class Setup:
     parts: Parts = field(default_factory=Parts)
 
     def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
-        """A new world. Raises :class:`Depends`: see :meth:`settled`."""
+        """Build new transition rules for a network model, a budget and a kind of random sequence (``answers``).
+
+        The rules may raise :class:`Depends`, so use them within :meth:`settled`.
+        """
         numbered = {
-            client * REQUESTS_MAX + place: ask
+            client * REQUESTS_MAX + position: ask
             for client, asks in enumerate(self.asks)
-            for place, ask in enumerate(asks)
+            for position, ask in enumerate(asks)
         }
         names = list(self.names)
         requests = {number: (ask.kind, ask.args) for number, ask in numbered.items()}
@@ -62,7 +68,7 @@ class Setup:
         return Rules(nodes, clients, network, budget, self.peek, self.start)
 
     def settled(self, work: Callable[[], T]) -> T:
-        """The result of ``work``, which begins again whenever more turns out to belong to a node's state."""
+        """Call ``work`` and return its result, restarting it whenever :class:`Depends` reveals more state to track."""
         for _ in range(PARTS_MAX):
             try:
                 return work()
@@ -82,45 +88,57 @@ def setup(
     peek: str | None = None,
     start: SimProtocolCluster | None = None,
 ) -> Setup:
-    """Raises :class:`ConfigError`, :class:`BadRequest` and :class:`PolicyError` for what cannot be explored."""
+    """Validate the arguments of a search and return its :class:`Setup`.
+
+    Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
+    """
     if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
         raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
     names = tuple(f"n{number}" for number in range(1, nodes + 1))
-    program, different = prepare(protocol), programs(others, channels)
+    program, overrides = prepare(protocol), programs(others, channels)
     requests = asks_of(ask, names)
     if start is not None:
-        check_start(start, names, {name: different.get(name, program) for name in names}, channels)
-        # What nodes have for requests of the simulation are numbers of clients that ask nothing here.
+        check_start(start, names, {name: overrides.get(name, program) for name in names}, channels)
+        # Reserve the request numbers that the simulation has used, by adding clients without requests.
         requests = ((),) * (start.asked // REQUESTS_MAX + 1) + requests
-    if unknown := [node for node in different if node not in names]:
+    if unknown := [node for node in overrides if node not in names]:
         raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(names)}")
-    found = Setup(names, tuple(different.get(name, program) for name in names), channels, requests, check, peek, start)
-    found.settled(lambda: found.rules("growing", Budget()))
-    return found
+    config = Setup(names, tuple(overrides.get(name, program) for name in names), channels, requests, check, peek, start)
+    config.settled(lambda: config.rules("growing", Budget()))
+    return config
 
 
 def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping[str, Runnable], channels: str) -> None:
-    """Raises :class:`ConfigError` for a cluster that is no moment of the same protocol."""
+    """Raise :class:`ConfigError` unless ``start`` is a simulation with the same nodes, classes and channels."""
     if getattr(start, "world", "") != "simulation" or not hasattr(start, "drivers"):
         raise ConfigError("start: expected a simulated cluster, gs.simulate(3, protocol=...)")
     if tuple(start.nodes) != names:
-        raise ConfigError(f"start has the nodes {', '.join(start.nodes)}, and the search {', '.join(names)}")
+        raise ConfigError(
+            f"start has the nodes {', '.join(start.nodes)}, but the search is for {', '.join(names)}; "
+            "use the same nodes in both"
+        )
     if absent := [name for name in names if name not in start.sim.nodes]:
-        raise ConfigError(f"start: {absent[0]} has not started at that moment, or has left no notes; take a later one")
+        raise ConfigError(
+            f"start: {absent[0]} has not started at that moment, or its inputs were not recorded; use a later moment"
+        )
     if start.channels != channels:
-        raise ConfigError(f"start has channels={start.channels!r}, and the search {channels!r}")
+        raise ConfigError(
+            f"start has channels={start.channels!r}, but the search has {channels!r}; use the same in both"
+        )
     for name, program in start.programs().items():
         if program.source.source != used[name].source.source:
-            raise ConfigError(f"start runs another {program.name} on {name}")
+            raise ConfigError(
+                f"start runs another {program.name} on {name} than the search; use the same class in both"
+            )
 
 
 def asks_of(ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]) -> tuple[tuple[Ask, ...], ...]:
-    """``{"n1": ["enter", ("add", 5)], "n1/2": [...]}`` as the requests of each client."""
+    """Parse an ``ask`` argument, such as ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``, into requests by client."""
     if ask is None:
         return ()
     if not isinstance(ask, Mapping):
         raise ConfigError(f"ask = {ask!r:.100}: expected node -> requests, e.g. {{'n1': ['enter', 'leave']}}")
-    found = []
+    clients = []
     for client, requests in ask.items():
         node = str(client).partition("/")[0]
         if node not in names:
@@ -129,15 +147,15 @@ def asks_of(ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]) -> tu
             raise ConfigError(
                 f"ask[{client!r}] = {requests!r:.100}: expected a list of at most {REQUESTS_MAX} requests"
             )
-        found.append(tuple(_ask(str(client), names.index(node), request) for request in requests))
-    return tuple(found)
+        clients.append(tuple(_ask(str(client), names.index(node), request) for request in requests))
+    return tuple(clients)
 
 
 def _ask(client: str, node: int, request: Any) -> Ask:
     kind, *args = (request,) if isinstance(request, str) else request if isinstance(request, list | tuple) else (None,)
     if not isinstance(kind, str):
         raise ConfigError(
-            f"ask[{client!r}]: {request!r:.100} is no request; write 'enter', or ('add', 5) with arguments"
+            f"ask[{client!r}]: {request!r:.100} is not a request; write 'enter', or ('add', 5) with arguments"
         )
     try:
         return Ask(client, node, kind, tuple(unpack(pack(list(args)))))

@@ -1,10 +1,12 @@
-"""A node's state as a value: copied, compared and put back.
+"""Copies, compares and restores the state of a user's protocol object.
 
-Students define no equality and no copying, so both are done here for any Python object. :meth:`Constants.freeze` copies
-the attributes into bytes, and :func:`key_of` makes a key that is equal for equal states. Sets have no order in a key;
-dictionaries and lists do, as a class can depend on it. Two names for one list differ from two equal lists.
+Students define neither equality nor copying, so this module implements both for arbitrary Python objects.
+:meth:`Constants.freeze` serializes the attributes to bytes, and :func:`key_of` computes a key that is equal for equal
+states. A key ignores the order of sets, but not that of dictionaries and lists, because a class can depend on it.
+Aliasing matters too: two references to one list differ from two equal lists.
 
-What a node does not change is a constant, which copies share: classes, functions, modules, and the node itself.
+Objects that a node does not modify are *constants*, which all copies share: classes, functions, modules, and the node's
+core.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from typing import Any, Final
 from gostore.protocol.node import Core, Me, Request
 
 DEPTH_MAX: Final = 200
-"""Of nested values."""
+"""The maximum nesting depth of the values in a node's state."""
 
 _ATOMS: Final = frozenset({int, str, bytes, type(None)})
 _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeType, types.MethodDescriptorType,
@@ -28,7 +30,7 @@ _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeT
 
 
 class Uncomparable(TypeError):
-    """A value that cannot be copied or compared. ``where``: the attribute."""
+    """Raised for a value in a node's state that cannot be copied or compared. ``kind`` is the name of its type."""
 
     def __init__(self, value: object, why: str = "") -> None:
         self.kind = type(value).__name__
@@ -36,43 +38,46 @@ class Uncomparable(TypeError):
 
 
 class Constants:
-    """What all copies of one node's state share. The first two are the node's core and its ``me``."""
+    """The table of objects that all copies of a node's state share by reference, with methods to make such copies.
+
+    The first two entries are the node's core and its ``me``.
+    """
 
     def __init__(self, core: Core) -> None:
         self.found: list[Any] = [core, core.me]
-        self._places: dict[int, int] = {id(value): place for place, value in enumerate(self.found)}
+        self._indexes: dict[int, int] = {id(value): index for index, value in enumerate(self.found)}
 
     def place_of(self, value: object) -> int:
-        """The place of a constant, which is added if it is a further one."""
-        place = self._places.get(id(value))
-        if place is None:
-            place = self._places[id(value)] = len(self.found)
-            self.found.append(value)  # which keeps its id from being used again
-        return place
+        """Return the index of a constant in the table, adding it if it is new."""
+        index = self._indexes.get(id(value))
+        if index is None:
+            index = self._indexes[id(value)] = len(self.found)
+            self.found.append(value)  # the reference keeps its id from being reused
+        return index
 
     def has(self, value: object) -> bool:
-        return id(value) in self._places
+        return id(value) in self._indexes
 
     def freeze(self, value: object) -> bytes:
-        """Raises :class:`Uncomparable`."""
+        """Serialize ``value``, writing each constant as its index in the table. Raises :class:`Uncomparable`."""
         data = io.BytesIO()
         try:
             _Freezer(data, self).dump(value)
         except Uncomparable:
             raise
         except MemoryError:
-            raise  # the search has taken it, not this value
-        except Exception as error:  # of any class that a user's object holds
+            raise  # the search has exhausted the memory; this value is not at fault
+        except Exception as error:  # any class inside the user's object may raise anything
             raise Uncomparable(value, str(error)) from None
         return data.getvalue()
 
     def thaw(self, data: bytes, core: Core | None = None) -> Any:
-        """A new copy. ``core``: takes the place of the one that was frozen."""
+        """Return a new copy of a frozen state. If ``core`` is given, the copy refers to it instead of the original."""
         return self.thawed(data, self.found if core is None else [core, core.me, *self.found[2:]])
 
     @staticmethod
     def thawed(data: bytes, constants: list[Any]) -> Any:
-        """A new copy, with these constants in the places of its own."""
+        """Return a new copy of a frozen state, resolving its references to constants in the table ``constants``."""
         return _Thawer(io.BytesIO(data), constants).load()
 
 
@@ -100,21 +105,21 @@ class _Freezer(pickle.Pickler):
 
 
 class _Thawer(pickle.Unpickler):
-    def __init__(self, file: io.BytesIO, found: list[Any]) -> None:
+    def __init__(self, file: io.BytesIO, constants: list[Any]) -> None:
         super().__init__(file)
-        self._found = found
+        self._constants = constants
 
     def find_class(self, module: str, name: str) -> Any:
-        return self._found.__getitem__ if name == "constant" else super().find_class(module, name)
+        return self._constants.__getitem__ if name == "constant" else super().find_class(module, name)
 
 
 def constant(place: int) -> Any:
-    """Stands in frozen data for a constant; :class:`_Thawer` puts in the right one."""
+    """Mark a reference to a constant in frozen data. :class:`_Thawer` replaces this function with a table lookup."""
     raise AssertionError("only a thawer knows the constants")
 
 
 class _Bare:
-    """A function without what it remembers: its code and its globals."""
+    """The constant part of a function: its code and globals, without its closure and default arguments."""
 
     def __init__(self, function: types.FunctionType) -> None:
         self.code, self.globals = function.__code__, function.__globals__
@@ -130,9 +135,9 @@ class _Bare:
 
 
 def _function(bare: _Bare, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
-    made = types.FunctionType(bare.code, bare.globals, None, defaults, closure)
-    made.__kwdefaults__ = keyword_defaults
-    return made
+    function = types.FunctionType(bare.code, bare.globals, None, defaults, closure)
+    function.__kwdefaults__ = keyword_defaults
+    return function
 
 
 def _fill(cell: Any, value: Any) -> None:
@@ -143,16 +148,16 @@ def _fill(cell: Any, value: Any) -> None:
 
 
 def key_of(value: Any) -> Any:
-    """Hashable, and equal for equal values. Raises :class:`Uncomparable`."""
+    """Return a hashable key that is equal for structurally equal values. Raises :class:`Uncomparable`."""
     return _Keys().of(value, 0)
 
 
 class _Keys:
-    """Of one value. ``_seen``: what can change, by its identity, with its number."""
+    """Builds the key of one value. ``_seen`` numbers mutable objects by identity, to capture aliasing and cycles."""
 
     def __init__(self) -> None:
         self._seen: dict[int, int] = {}
-        self._kept: list[Any] = []
+        self._visited: list[Any] = []
 
     def of(self, value: Any, depth: int) -> Any:
         kind = type(value)
@@ -202,34 +207,37 @@ class _Keys:
             return
         kind: Any = type(value)
         if copied_as_usual(kind):
-            held = getattr(value, "__dict__", None)
-            if held is not None and not slots_of(kind) and not isinstance(value, _CONTAINERS):
-                for name in sorted(held):
+            attributes = getattr(value, "__dict__", None)
+            if attributes is not None and not slots_of(kind) and not isinstance(value, _CONTAINERS):
+                for name in sorted(attributes):
                     yield name
-                    yield self.of(held[name], depth)
+                    yield self.of(attributes[name], depth)
                 return
         yield from self._reduced(value, depth)
 
     def _reduced(self, value: Any, depth: int) -> Iterator[Any]:
-        """What pickle would write: of containers of the library, and of classes that say how they are copied."""
+        """Yield the key parts of a value from its pickle reduction.
+
+        This covers the standard library's containers, and classes that customize how they are copied.
+        """
         try:
             parts = value.__reduce_ex__(4)
         except MemoryError:
-            raise  # the search has taken it, not this value
-        except Exception as error:  # of any class that a user's object holds
+            raise  # the search has exhausted the memory; this value is not at fault
+        except Exception as error:  # any class inside the user's object may raise anything
             raise Uncomparable(value, str(error)) from None
         if isinstance(parts, str):
             yield parts
             return
         function, arguments, *state = parts
-        self._kept.append(parts)  # no other object may get the identity of one that was seen
+        self._visited.append(parts)  # keep visited objects alive, so that their ids are not reused
         yield getattr(function, "__qualname__", "")
         yield self.of(tuple(arguments), depth)
         for part in state[:1]:
             yield self.of(part, depth)
         for items in state[1:3]:
             for item in items or ():
-                self._kept.append(item)
+                self._visited.append(item)
                 yield self.of(item, depth)
 
 
@@ -238,7 +246,7 @@ _CONTAINERS: Final = (dict, list, set, frozenset, tuple, int, float, str, bytes)
 
 @functools.lru_cache(maxsize=10_000)
 def copied_as_usual(cls: Any) -> bool:
-    """Whether the class says nothing of its own about copies."""
+    """Return whether ``cls`` uses the default pickling, overriding neither ``__reduce__`` nor ``__reduce_ex__``."""
     return all(getattr(cls, name) is getattr(object, name) for name in ("__reduce_ex__", "__reduce__"))
 
 
@@ -248,7 +256,7 @@ def slots_of(cls: type) -> bool:
 
 
 def attribute_at_fault(held: dict[str, Any], test: Callable[[Any], object]) -> str:
-    """The first attribute for which ``test`` fails."""
+    """Return the name of the first attribute in ``held`` for which ``test`` raises :class:`Uncomparable`, or ""."""
     for name, value in held.items():
         try:
             test(value)

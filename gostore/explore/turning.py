@@ -1,16 +1,19 @@
-"""When was it too late? The step of a failure after which no order of messages can save the promise any more.
+"""Finds the turning point of a counterexample: the step after which no message order can prevent the violation.
 
-A check says where a promise broke; the mistake came earlier. :mod:`gostore.explore.futures` says what "can still be
-kept" means. After the first step that is lost in this sense, the failure only runs its course.
+A check reports where a property is violated, but the bug usually acts earlier. :mod:`gostore.explore.futures` defines
+when a state is *lost*, meaning that a violation has become unavoidable.
 
-**Which step is named.** Not always the first after which the promise is lost. A class that always says yes is lost as
-soon as two have asked: every order then lets both in. To ask is no mistake, to say yes is one. So the step that is
-named is the first from there on that loses the promise *however long it waits*: of the steps before it, only those
-happen that led to it; then the other nodes go on, and their clients ask and leave as they like; and whenever the step
-is taken, every quiet future breaks the promise. If no step does that alone, it is the first lost one after all; but
-where that is a client's request, the last, in which the promise breaks. A power cut that loses the promise is always
-named: what is forgotten there is the mistake. An expired timer is not, if it begins the run, as only then anything
-happens, or if the node only repeats a message: each may come twice, and to recognise it is the receiver's duty.
+**Which step is reported.** It is not always the first step that leads to a lost state. A lock that grants every request
+is lost as soon as two clients have asked, since every order then admits both. But the bug is the grant, not the
+request. The reported step is therefore the first one, from that point on, that causes the violation *however long it is
+delayed*. To test a step, only its causal predecessors are executed. The other nodes then continue, and their clients
+send requests freely. The step qualifies if, whenever it is taken, every fault-free continuation violates the property.
+
+If no step qualifies, the first step that leads to a lost state is reported after all; if that is a client request, the
+last step, in which the violation occurs, is reported instead. A crash that leads to the first lost state is always
+reported, because the state that it erases is the bug. A timer expiry is not blamed if it starts the execution, since
+nothing would happen without it. Nor is it blamed if the node only resends a message: any message may be duplicated, and
+the receiver is responsible for detecting that.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ from gostore.protocol.values import unpack
 from gostore.viz.scene import plural
 
 NETWORKS_OF: Final = {"lossy": "once", "fifo": "fifo"}
-"""Channels -> the network in which the futures are looked at: a message that has arrived is gone."""
+"""Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""
 
 WORLDS_MAX: Final = 50_000
 LIMIT_S: Final = 10.0
@@ -44,15 +47,16 @@ LIMIT_S: Final = 10.0
 
 @dataclass(frozen=True, slots=True, repr=False)
 class TurningPoint:
-    """The step of a failure after which no order of messages can save the promise any more.
+    """The step of a counterexample after which no message order can prevent the violation.
 
-    ``step``: its number in ``found.steps``, from 1; 0 if the promise is broken before the first one. ``node``: whose
-    step it is. ``text``: the step in words. ``message``: what arrives in it, if anything. ``line`` and ``source``: the
-    line of the class with which the node does what the failure needs; 0 if the class runs in another process, or did
-    nothing. ``later``: how many steps later the promise breaks, and ``violation`` how.
+    ``step`` is its number in ``found.steps``, counted from 1, or 0 if the initial state already violates the property.
+    ``node`` is the node that takes the step, ``text`` describes the step, and ``message`` is the message delivered in
+    it, if any. ``line`` and ``source`` give the line of the class that leads to the violation; ``line`` is 0 if the
+    class runs in another process or did nothing. ``violation`` describes the violation, which occurs ``later`` steps
+    after this one.
 
-    ``complete``: every order was tried. Otherwise all of some random ones break the promise, and ``low`` is the share
-    of all orders that do, at least, with 95 % confidence.
+    ``complete`` is true if every order was tried. Otherwise random orders were sampled and all of them violated the
+    property; ``low`` is then a lower bound, at 95 % confidence, on the fraction of all orders that do.
     """
 
     step: int
@@ -67,31 +71,36 @@ class TurningPoint:
     low: float = 1.0
     picture: Callable[..., Any] | None = field(default=None, compare=False)
     power_cut: int = 0
-    """The step with the power cut that led to this one, if there was one: what was forgotten then."""
+    """The number of an earlier step whose crash, and the state that it erased, led to this step; otherwise 0."""
     undone: int = 0
-    """The step in which an old message overwrote something new, if that led to this one; ``line`` is of that step."""
+    """The number of an earlier step in which a stale message overwrote newer state and led to this step, or 0.
+
+    If it is set, ``line`` refers to that earlier step.
+    """
 
     @property
     def hint(self) -> str:
-        """What happened there. Empty if the promise breaks in this step, or before the first one."""
+        """A sentence that describes the turning point; empty if the violation occurs in this step or initially."""
         return f"It was too late after step {self.step}: {self.text}" if self.later else ""
 
     @property
     def sentence(self) -> str:
-        """The same with what came of it."""
+        """A sentence that describes both the turning point and the resulting violation."""
         if not self.step:
-            return f"No order keeps this promise: {self.violation}"
+            return f"The initial state already violates the property: {self.violation}"
         if not self.later:
-            return f"An order of messages could have kept the promise until the last step, {self.step}: {self.text}"
+            return (
+                f"An order of messages could have avoided the violation until the last step, {self.step}: {self.text}"
+            )
         return f"{self.hint}; {plural(self.later, 'step')} later, {self.violation}"
 
     @property
     def certainty(self) -> str:
-        """How that is known."""
+        """A sentence that says whether the result is exhaustive or based on random sampling."""
         if self.complete:
             return "Every order from there on was tried."
         return (
-            f"There are too many orders to try them all. {DRAWN} random ones were tried, and all break the promise: "
+            f"There are too many orders to try them all. {DRAWN} random ones were tried, and all of them fail: "
             f"with 95 % confidence, at least {self.low:.1%} of all orders do."
         )
 
@@ -102,7 +111,7 @@ class TurningPoint:
     __repr__ = __str__
 
     def space_time(self, **options: Any) -> Any:
-        """The failure as a space-time diagram, which shows this step."""
+        """Draw the counterexample as a space-time diagram in which this step is marked."""
         if self.picture is None:
             raise BadRequest("nothing has recorded this failure, so there is no diagram")
         return self.picture(**options)
@@ -113,7 +122,7 @@ class TurningPoint:
 
 
 class _Search:
-    """Of one turning point."""
+    """The search for the turning point of one counterexample."""
 
     def __init__(self, course: Course, futures: Futures) -> None:
         self._course = course
@@ -121,7 +130,7 @@ class _Search:
         self.complete = True
 
     def place(self) -> int:
-        """Of the step, from 0; -1 if there is none."""
+        """Return the index of the turning point among the steps, counted from 0, or -1 if there are no steps."""
         steps = self._course.steps
         first = last = len(steps) - 1
         while first > 0 and self._is_lost(self._course.worlds[first]):
@@ -129,9 +138,9 @@ class _Search:
         if last < 0 or is_power_cut(steps[first]):
             return first
         begins = first == 0 and steps[0].kind == "timer"
-        blamed = [place for place in range(first + begins, last) if not _only_repeats(self._course, place)]
+        blamed = [index for index in range(first + begins, last) if not _only_repeats(self._course, index)]
         fallback = first if first in blamed and steps[first].kind != "request" else last
-        return next((place for place in blamed if self._is_fatal(place)), fallback)
+        return next((index for index in blamed if self._is_fatal(index)), fallback)
 
     def _is_lost(self, world: World) -> bool:
         lost = self._futures.is_lost(world)
@@ -140,30 +149,30 @@ class _Search:
             self.complete = self.complete and not lost
         return lost
 
-    def _is_fatal(self, place: int) -> bool:
+    def _is_fatal(self, index: int) -> bool:
         course = self._course
-        walk = course.only(course.pasts[place] - {place})
-        if walk is None or not self._futures.is_fatal(walk.world, step_now(walk, course.told[place])):
+        walk = course.only(course.pasts[index] - {index})
+        if walk is None or not self._futures.is_fatal(walk.world, step_now(walk, course.told[index])):
             return False
         self.complete = self.complete and not self._futures.is_over()
         return True
 
 
-def _only_repeats(course: Course, place: int) -> bool:
-    """Whether a timer expires, and the node sends only what it has sent before: any message may come twice."""
-    step = course.steps[place]
+def _only_repeats(course: Course, index: int) -> bool:
+    """Return whether a step is a timer expiry that only resends messages, which the network could duplicate anyway."""
+    step = course.steps[index]
     if step.kind != "timer":
         return False
-    sent = [set(course.rules.outcome(course.worlds[one], course.steps[one]).sent) for one in range(place + 1)]
-    return bool(sent[place]) and sent[place] <= set().union(*sent[:place])
+    sent = [set(course.rules.outcome(course.worlds[one], course.steps[one]).sent) for one in range(index + 1)]
+    return bool(sent[index]) and sent[index] <= set().union(*sent[:index])
 
 
-def _is_asked_in_vain(course: Course, place: int) -> bool:
-    """Whether a step is the very request that never gets its answer: nothing is wrong with it."""
-    clients, step = course.rules.clients, course.steps[place]
+def _is_asked_in_vain(course: Course, index: int) -> bool:
+    """Return whether a step sends the very request that never gets a reply. Sending it is not the bug."""
+    clients, step = course.rules.clients, course.steps[index]
     if step.kind != "request":
         return False
-    asked = clients.request(course.worlds[place].clients, step.what)
+    asked = clients.request(course.worlds[index].clients, step.what)
     return asked in clients.waiting(course.worlds[-1].clients)
 
 
@@ -177,9 +186,10 @@ def turning_point(
     worlds_max: int = WORLDS_MAX,
     limit_s: float = LIMIT_S,
 ) -> TurningPoint:
-    """Of the failure that the steps of a token lead to. Raises :class:`BadRequest` if they do not fit the class.
+    """Find the turning point of the counterexample in ``token``.
 
-    ``violation``: what is wrong, in the words of the check. ``picture``: draws the failure.
+    ``found`` is the configuration of the search, ``violation`` is the check's description of the violation, and
+    ``picture`` draws the counterexample. Raises :class:`BadRequest` if the steps do not fit the class.
     """
     what = (violation or token.what).partition("\n")[0]
     end_s = time.monotonic() + limit_s
@@ -189,21 +199,21 @@ def turning_point(
         course = Course.of(rules, token.steps)
         answers = not any(map(is_power_cut, course.steps))
         search = _Search(course, Futures(rules, always, answers, worlds_max, end_s))
-        place = search.place()
-        if token.kind == "waits" and place >= 0 and _is_asked_in_vain(course, place):
-            place = len(course.steps) - 1
-        if place < 0:
+        index = search.place()
+        if token.kind == "waits" and index >= 0 and _is_asked_in_vain(course, index):
+            index = len(course.steps) - 1
+        if index < 0:
             return TurningPoint(0, "", "", "", 0, "", 0, what, True, picture=picture)
-        world, step = course.worlds[place], course.steps[place]
-        # What a node has forgotten shows only later, in what it says then.
-        cuts = (before for before in course.pasts[place] - {place} if is_power_cut(course.steps[before]))
+        world, step = course.worlds[index], course.steps[index]
+        # State lost in a crash becomes visible only later, in the node's subsequent messages.
+        cuts = (before for before in course.pasts[index] - {index} if is_power_cut(course.steps[before]))
         cut = max(cuts, default=-1)
         text = deed(rules, world, step)
         if cut >= 0:
             text += f" ({forgotten_before(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
-        needed = next((number for sender, number in course.sources.values() if sender == place), None)
+        needed = next((number for sender, number in course.sources.values() if sender == index), None)
         line, source = line_of(rules, world, step, needed)
-        undone = undone_before(course, place)
+        undone = undone_before(course, index)
         if undone is not None:
             old_world, old = course.worlds[undone.place], course.steps[undone.place]
             text += f" (in step {undone.place + 1}, {undoing(rules, old, undone.newer)})"
@@ -213,8 +223,8 @@ def turning_point(
         if step.kind in ("message", "double"):
             message = text_of(unpack(rules.nodes.messages[step.what].data))
         return TurningPoint(
-            place + 1, found.names[step.node], text, message, line, source,
-            len(course.steps) - 1 - place, what, search.complete, low, picture, cut + 1,
+            index + 1, found.names[step.node], text, message, line, source,
+            len(course.steps) - 1 - index, what, search.complete, low, picture, cut + 1,
             0 if undone is None else undone.place + 1,
         )  # fmt: skip
 

@@ -1,4 +1,4 @@
-"""An old message that overwrites something new: the step after which a node gives an answer that it had outgrown."""
+"""Detects stale overwrites in a counterexample: an old message reverts a node to an answer that it had superseded."""
 
 from __future__ import annotations
 
@@ -9,45 +9,53 @@ from gostore.explore.deeds import is_power_cut
 
 
 class Undone(NamedTuple):
-    """``place``: the step in which an old message undid something. ``newer``: what the node would have answered right
-    before that step."""
+    """A stale overwrite: a step in which an old message replaced newer state.
+
+    ``place`` is the index of that step. ``newer`` holds the messages with which the node would have replied just before
+    it.
+    """
 
     place: int
     newer: tuple[int, ...]
 
 
 def undone_before(course: Course, place: int) -> Undone | None:
-    """Look for an old message that made a node give an outdated answer, among all that led to the step ``place``.
+    """Search the causal past of the step ``place`` for an old message that made a node give a stale reply.
 
-    To find out whether an answer is outdated, the same message is given to the node in each of its earlier states. The
-    answer is outdated if it equals an early one, and the node would have given another one in between.
+    To test a reply, the same query is delivered to the node in each of its earlier states. The reply is stale if it
+    equals an early reply, and the node would have replied differently in between.
     """
     messages = course.rules.nodes.messages
-    for asked in sorted(course.pasts[place], reverse=True):
-        step = course.steps[asked]
+    for query_index in sorted(course.pasts[place], reverse=True):
+        step = course.steps[query_index]
         if step.kind not in ("message", "double"):
             continue
-        own = [before for before in range(asked) if course.steps[before].node == step.node]
-        given = course.rules.outcome(course.worlds[asked], step).sent
+        node_steps = [before for before in range(query_index) if course.steps[before].node == step.node]
+        reply = course.rules.outcome(course.worlds[query_index], step).sent
         if (
-            not given
-            or any(messages[one].to != messages[step.what].sender for one in given)
-            or any(is_power_cut(course.steps[before]) for before in own)
+            not reply
+            or any(messages[sent].to != messages[step.what].sender for sent in reply)
+            or any(is_power_cut(course.steps[before]) for before in node_steps)
         ):
             continue
-        event = course.rules.event(course.worlds[asked], step)
-        answers = [course.rules.nodes.after(course.worlds[before].nodes[step.node], event).sent for before in own]
-        newer = [number for number, answer in enumerate(answers) if answer and answer != given]
-        if newer and given in answers[: newer[-1]]:
-            learned = max(number for number, answer in enumerate(answers[: newer[-1]]) if answer == given)
-            if _is_old(course, own[newer[-1]], own[learned]):
-                return Undone(own[newer[-1]], answers[newer[-1]])
+        event = course.rules.event(course.worlds[query_index], step)
+        answers = [
+            course.rules.nodes.after(course.worlds[before].nodes[step.node], event).sent for before in node_steps
+        ]
+        newer = [number for number, answer in enumerate(answers) if answer and answer != reply]
+        if newer and reply in answers[: newer[-1]]:
+            learned = max(number for number, answer in enumerate(answers[: newer[-1]]) if answer == reply)
+            if _is_old(course, node_steps[newer[-1]], node_steps[learned]):
+                return Undone(node_steps[newer[-1]], answers[newer[-1]])
     return None
 
 
-def _is_old(course: Course, place: int, learned: int) -> bool:
-    """Whether a step takes a message whose sender did not know what the node had learned: a release is no mistake."""
-    if place not in course.sources:
+def _is_old(course: Course, index: int, learned: int) -> bool:
+    """Return whether a step delivers a message that was sent without causal knowledge of the step ``learned``.
+
+    A message that causally follows that step, such as the release of a lock, reverts the state legitimately.
+    """
+    if index not in course.sources:
         return False
-    sent, _ = course.sources[place]
+    sent, _ = course.sources[index]
     return sent < 0 or learned not in course.pasts[sent]

@@ -1,8 +1,8 @@
-"""Why a class that has not changed does something else when its recorded run is repeated.
+"""Diagnoses why an unmodified class diverges when its recorded run is replayed.
 
-The order in a set of texts is another in every process, as Python draws the seed of its hashes anew. The nodes' seed
-is in the recording, so that this can be tried: another process with the same seed repeats the run, and either does what
-was recorded or not.
+The iteration order of a set of strings differs between processes, because Python randomizes its hash seed. The
+recording contains the nodes' seed, so this cause can be tested: a subprocess with the same seed replays the run, and
+either reproduces the recording or does not.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ _CODE: Final = "import sys; from gostore.explore.unrepeatable import main; main(
 
 
 def why_unlike(recording: Recording, programs: Mapping[str, Runnable], facts: Mapping[str, Any]) -> str:
-    """Empty if a class has changed, which is reason enough. ``facts``: of the process in which the nodes ran."""
+    """Return the likely reason why a replay diverged, or "" if a class has changed, which explains it already.
+
+    ``facts`` describes the process in which the nodes ran.
+    """
     for node, program in programs.items():
         if recording.sources.get(node) != (program.source.name, program.source.source):
             return ""
@@ -36,28 +39,31 @@ def why_unlike(recording: Recording, programs: Mapping[str, Runnable], facts: Ma
     seed = facts.get("hash_seed", "")
     if facts["hash"] != hash("gostore") and seed and _same_with(recording, seed):
         return (
-            "The class has not changed, but it depends on the order in a set of texts, which is another in every "
+            "The class has not changed, but it depends on the order in a set of strings, which differs in every "
             f"process: use sorted(...). Python repeats this run if it is started with PYTHONHASHSEED={seed}."
         )
     return "The class has not changed, but it depends on something that is not recorded."
 
 
 def _same_with(recording: Recording, seed: str) -> bool:
-    """Whether the run repeats in a process with this seed of hashes."""
+    """Return whether the recording replays without divergence in a subprocess with the hash seed ``seed``."""
     with tempfile.TemporaryDirectory() as folder:
         path = recording.save(Path(folder) / "run.gsrec")
         try:
-            found = subprocess.run(
+            process = subprocess.run(
                 python.command(_CODE, str(path)), env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True,
                 timeout=LIMIT_S, check=False,
             )  # fmt: skip
-        except (subprocess.TimeoutExpired, OSError):  # a browser tab has no processes
+        except (subprocess.TimeoutExpired, OSError):  # OSError: a browser cannot start processes
             return False
-    return found.returncode == 0
+    return process.returncode == 0
 
 
 def main(path: str) -> None:
-    """Repeat a recording with the classes in it. They are those of the program that has started this process."""
+    """Replay the recording at ``path`` with the classes stored in it, and exit with status 1 if it diverges.
+
+    Running that source is safe, because it is the same as that of the program that started this process.
+    """
     from gostore.explore.repeated import repeat
     from gostore.protocol import prepare
 

@@ -1,17 +1,18 @@
-"""The pure world of a protocol: nodes, messages under way, clients and budgets, as one value.
+"""The global state ("world") of a protocol and its transition rules.
 
-Everything that can happen is a :class:`Step`. For whoever plays or searches, :class:`Rules` answers three questions:
+A global state is one immutable value: the node states, the messages in flight, the clients, and the remaining fault
+budget. Each transition is a :class:`Step`. The search and the interactive game use three methods of :class:`Rules`:
 
-* :meth:`Rules.steps`: what can happen in this world?
-* :meth:`Rules.after`: which world follows?
-* :meth:`Rules.outcome`: what did the step do (messages, replies, notes)? :meth:`Rules.attributes` shows the nodes.
+* :meth:`Rules.steps` lists the steps that are enabled in a state.
+* :meth:`Rules.after` returns the successor state.
+* :meth:`Rules.outcome` returns a step's messages, replies and printed text. :meth:`Rules.attributes` shows the nodes.
 
-Three networks:
+There are three network models:
 
-* ``growing``: what was sent may arrive at any time, any number of times, or never;
-* ``once``: each message arrives once or never; copies cost a double from the budget;
-* ``fifo``: a queue for each direction between two nodes, of which the first message can arrive. What reaches a node
-  that is down is lost.
+* ``growing``: a sent message stays in the network, and may arrive at any time, any number of times, or never;
+* ``once``: each message arrives at most once; a duplicate uses up one of the budget's ``doubles``;
+* ``fifo``: each direction between two nodes is a queue, and only its first message can arrive. A message that reaches a
+  node that is down is lost.
 """
 
 from __future__ import annotations
@@ -31,16 +32,16 @@ if TYPE_CHECKING:
     from gostore.sim.protocols import SimProtocolCluster
 
 PEEK: Final = -1
-"""The number of a request that nobody makes: what would a node answer?"""
+"""The number of the hypothetical request with which ``peek`` finds out what a node would reply. No client sends it."""
 
 
 class Step(NamedTuple):
-    """One thing that happens.
+    """One transition of the global state, which happens at the node with index ``node``.
 
-    ``kind``: ``message``, ``double`` (a message arrives, and a copy of it stays under way), ``lose``, ``timer``,
-    ``request``, ``crash``, or ``restart``, which also takes the power of a node that runs. ``what``: the number of a
-    message, the name of a timer, or a client.
-    ``cut``: the node loses its power before the save of that number (from 1) is on its disk, and starts again.
+    ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
+    ``request``, ``crash``, or ``restart`` (which first crashes the node if it is running). ``what`` is the message
+    number, timer name or client index. If ``cut`` is not 0, the node crashes before the step's save with that number
+    (counted from 1) is on disk, and restarts.
     """
 
     kind: str
@@ -50,7 +51,7 @@ class Step(NamedTuple):
 
 
 class Budget(NamedTuple):
-    """How often each may still happen."""
+    """The number of timer expiries, crashes and duplicated messages that an execution may still use."""
 
     timers: int = 0
     crashes: int = 0
@@ -58,8 +59,11 @@ class Budget(NamedTuple):
 
 
 class World(NamedTuple):
-    """``nodes``: the state of each. ``under_way``: the messages as bits of a number; in a ``fifo`` network, queues by
-    sender and receiver."""
+    """A global state of the model: all nodes, the clients, the messages in flight, and the remaining budget.
+
+    ``nodes`` and ``clients`` are state numbers. ``under_way`` is a bit set of message numbers or, in a ``fifo``
+    network, one queue for each pair of sender and receiver.
+    """
 
     nodes: tuple[int, ...]
     clients: int
@@ -68,7 +72,7 @@ class World(NamedTuple):
 
 
 class Broken(Exception):
-    """A step led to something that is wrong. ``kind``: ``check``, or ``failed`` for an exception in the class."""
+    """Raised when a step causes a violation. ``kind`` is ``check``, or ``failed`` for an exception in the class."""
 
     def __init__(self, what: str, kind: str) -> None:
         super().__init__(what)
@@ -76,7 +80,7 @@ class Broken(Exception):
 
 
 class Rules:
-    """What can happen in a world, and what follows."""
+    """The transition system of a protocol: its initial global state, the enabled steps, and their successor states."""
 
     def __init__(
         self,
@@ -96,11 +100,14 @@ class Rules:
         self.count = len(nodes.names)
 
     def again(self, network: str, budget: Budget) -> Rules:
-        """Another world of the same nodes, which remember their callbacks."""
+        """Return rules with another network model and budget, sharing the memoized transitions of these nodes."""
         return Rules(self.nodes, self.clients, network, budget, self._peek, self._start)
 
     def first(self) -> World:
-        """All nodes have started. Raises :class:`Broken`."""
+        """Return the initial global state: all nodes freshly started, or the state of the ``start`` simulation.
+
+        Raises :class:`Broken`.
+        """
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network == "fifo" else 0
         world = World((-1,) * self.count, self.clients.first, queues, self.budget)
         if self._start is not None:
@@ -110,13 +117,13 @@ class Rules:
         return world
 
     def _moment(self, world: World, cluster: SimProtocolCluster) -> World:
-        """The present moment of a simulation."""
+        """Return the global state that corresponds to the current state of a simulated cluster."""
         names, drivers = self.nodes.names, cluster.drivers()
         states = [
             self.nodes.adopt(node, drivers[name]) if name in drivers else self.nodes.down(node, cluster.sim.node(name))
             for node, name in enumerate(names)
         ]
-        # What waits for a save leaves the node as soon as that is on the disk.
+        # Messages that are held back for a save count as in flight: they leave as soon as it is on disk.
         waiting = [
             (name, *one) for name, driver in drivers.items() for one in driver.core.held_back() if isinstance(one, Send)
         ]
@@ -127,7 +134,7 @@ class Rules:
         return world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
 
     def sent_before(self, first: World | None) -> list[list[int]]:
-        """Of each node, the messages that it has sent by the first moment; of a simulation, those under way."""
+        """Return the messages that each node has sent in the initial state; with ``start``, those in flight."""
         if self._start is None or first is None:
             return [list(self.nodes.start(node).sent) for node in range(self.count)]
         sent: list[list[int]] = [[] for _ in range(self.count)]
@@ -137,7 +144,7 @@ class Rules:
         return sent
 
     def steps(self, world: World) -> Iterator[Step]:
-        """What can happen."""
+        """Yield every step that is enabled in ``world``."""
         left = world.left
         for node, number in enumerate(world.nodes):
             state = self.nodes.states[number]
@@ -149,8 +156,8 @@ class Rules:
                 if left.doubles:
                     yield from self._with_cuts(world, Step("double", node, message))
             if left.timers:
-                for place in state.due():
-                    yield from self._with_cuts(world, Step("timer", node, state.timers[place][0]))
+                for index in state.due():
+                    yield from self._with_cuts(world, Step("timer", node, state.timers[index][0]))
             if left.crashes:
                 yield Step("crash" if self.network == "fifo" else "restart", node)
         for client in self.clients.can_ask(world.clients):
@@ -176,14 +183,14 @@ class Rules:
                 yield number
 
     def outcome(self, world: World, step: Step) -> Outcome:
-        """What the step did to its node, which other nodes and clients see of it, and what it printed."""
+        """Return the outcome of ``step`` at its node: the next state, messages, replies and printed text."""
         state = world.nodes[step.node]
         if step.kind in ("crash", "lose"):
             return Outcome(self.nodes.crash(state) if step.kind == "crash" else state, ())
         return self.nodes.after(state, self.event(world, step))
 
     def event(self, world: World, step: Step) -> Event:
-        """What happens to the node."""
+        """Return the event that ``step`` passes to its node."""
         match step.kind:
             case "message" | "double":
                 return Event("message", self.nodes.original(step.what))
@@ -194,7 +201,7 @@ class Rules:
         return Event(step.kind, step.what)
 
     def after(self, world: World, step: Step) -> World:
-        """The world that follows. Raises :class:`Broken` when that is one that must not be."""
+        """Return the global state that follows ``step``. Raises :class:`Broken` if the step causes a violation."""
         outcome = self.outcome(world, step)
         left, under_way, clients = world.left, world.under_way, world.clients
         running = self.nodes.states[world.nodes[step.node]].app >= 0
@@ -222,23 +229,23 @@ class Rules:
         if self.network == "growing":
             return under_way
         if self.network == "once":
-            # Of equal messages the last copy goes, so that worlds with the same messages are equal.
+            # Remove the last of several equal copies, so that states with the same messages compare equal.
             while under_way >> (another := self.nodes.another(message)) & 1:
                 message = another
             return under_way & ~(1 << message)
         sender, to = self.nodes.messages[message][:2]
-        place = sender * self.count + to
-        return (*under_way[:place], under_way[place][1:], *under_way[place + 1 :])
+        channel = sender * self.count + to
+        return (*under_way[:channel], under_way[channel][1:], *under_way[channel + 1 :])
 
     def _apply(self, world: World, node: int, outcome: Outcome) -> World:
         if outcome.failed is not None:
             raise Broken(self._explain(node, outcome.failed), "failed")
         clients = world.clients
         if outcome.told.replies or outcome.told.delivered:
-            told = self.clients.told(clients, node, outcome.told)
-            if isinstance(told, Rejection):
-                raise Broken(told, "check")
-            clients = told
+            successor = self.clients.told(clients, node, outcome.told)
+            if isinstance(successor, Rejection):
+                raise Broken(successor, "check")
+            clients = successor
         under_way = self._with(world.under_way, outcome.sent)
         nodes = (*world.nodes[:node], outcome.state, *world.nodes[node + 1 :])
         return World(nodes, clients, under_way, world.left)
@@ -258,22 +265,25 @@ class Rules:
 
     def _explain(self, node: int, failed: Failed) -> str:
         source = self.nodes.source_of(node)
-        if failed.facts:  # another process has counted the lines of the whole source
-            facts, place = failed.facts, source.place(failed.facts["line"])
+        if failed.facts:  # reported by another process, with line numbers within the shipped source
+            facts, location = failed.facts, source.place(failed.facts["line"])
         else:
             facts = failure_facts(source, failed.callback, failed.error)
-            place = f"line {facts['line']}" if facts["line"] else ""
-        below = line_below(place, facts["text"])
+            location = f"line {facts['line']}" if facts["line"] else ""
+        below = line_below(location, facts["text"])
         return f"{self.nodes.names[node]} failed in {failed.callback}: {facts['error']}{below}"
 
     def is_at_rest(self, world: World) -> bool:
-        """Whether nothing can happen any more but crashes, of which there was none, provided no message changes it."""
+        """Return whether ``world`` is quiescent, ignoring messages in flight, and was reached without a crash.
+
+        Quiescent means that all nodes are up, no timer is set, and no client can send a request.
+        """
         states = [self.nodes.states[number] for number in world.nodes]
         waits = any(state.timers or state.app < 0 for state in states)
         return not waits and world.left.crashes == self.budget.crashes and not self.clients.can_ask(world.clients)
 
     def is_stuck(self, world: World) -> bool:
-        """Whether a client waits for an answer that nothing can bring."""
+        """Return whether ``world`` is a deadlock: a client waits for a reply that no remaining step can produce."""
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
         return all(self.after(world, step) == world or self._changes_nothing(world, step) for step in self.steps(world)
@@ -284,24 +294,26 @@ class Rules:
         return outcome.state == world.nodes[step.node] and not outcome.sent and not any(outcome.told)
 
     def apps(self, nodes: Iterable[int]) -> dict[str, Any]:
-        """What an invariant receives: the user's objects on the nodes that run, to read, or what these would answer.
+        """Return the argument for an invariant: each running node's object by name or, with ``peek``, its reply.
 
-        ``nodes``: the states of all nodes.
+        ``nodes`` holds the state numbers of all nodes. The objects are for reading only.
         """
-        states, found = self.nodes.states, {}
+        states, by_name = self.nodes.states, {}
         for name, number in zip(self.nodes.names, nodes, strict=True):
             state = states[number]
             if state.app >= 0:
-                found[name] = self._answer(number) if self._peek is not None else state.view or self.nodes.view(number)
-        return found
+                by_name[name] = (
+                    self._answer(number) if self._peek is not None else state.view or self.nodes.view(number)
+                )
+        return by_name
 
     def _answer(self, state: int) -> Any:
-        """None if the node would not answer at once."""
+        """Return the node's reply to the ``peek`` request, or None unless it replies immediately and successfully."""
         replies = self.nodes.after(state, Event("request", PEEK)).told.replies
         return unpack(replies[0][2]) if replies and replies[0][1] else None
 
     def attributes(self, world: World) -> dict[str, dict[str, str]]:
-        """The attributes on the nodes that run, as short texts."""
+        """Return the attributes of each running node as shortened strings, by node name."""
         return {
             name: dict(self.nodes.attributes(number))
             for name, number in zip(self.nodes.names, world.nodes, strict=True)
@@ -310,7 +322,7 @@ class Rules:
 
 
 def bits(number: int) -> Iterator[int]:
-    """The places of those that are set, the lowest first."""
+    """Yield the positions of the set bits of ``number``, lowest first."""
     while number:
         bit = number & -number
         number ^= bit

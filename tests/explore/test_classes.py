@@ -477,7 +477,7 @@ def test_wrong_arguments():
     for options, message in [
         ({"ask": {"n9": VISIT}}, "no node 'n9'"),
         ({"ask": {"n1": "enter"}}, "expected a list"),
-        ({"ask": {"n1": [3]}}, "is no request"),
+        ({"ask": {"n1": [3]}}, "is not a request"),
         ({"timers": -1}, "allowed are 0 to"),
         ({"always": "alone"}, "expected a function"),
         ({"always": len, "peek": 3}, "expected the name of a request"),
@@ -487,7 +487,7 @@ def test_wrong_arguments():
     ]:
         with pytest.raises(ConfigError, match=message):
             gs.explore(turn, 3, **options)
-    with pytest.raises(BadRequest, match="there are lock"):
+    with pytest.raises(BadRequest, match="expected a function or one of lock"):
         gs.explore(turn, 3, ask={"n1": VISIT}, check="door")
     with pytest.raises(BadRequest, match="no request 'enter'"):
         gs.explore(turn, 3, ask={"n1": VISIT}, check="queue")

@@ -123,7 +123,7 @@ def test_the_diagram_shows_it_and_the_result_says_it():
 def test_random_orders_decide_where_there_are_too_many():
     point = turns((FIRST, "False")).turning_point(worlds_max=5)
     assert (point.step, point.complete) == (7, False)
-    assert "400 random ones were tried, and all break the promise" in str(point)
+    assert "400 random ones were tried, and all of them fail" in str(point)
     assert 0.98 < point.low < 1
 
 
@@ -139,7 +139,7 @@ def test_a_promise_that_is_broken_from_the_start_has_no_step():
 
     found = gs.explore(Both, 2, always=lambda nodes: "two lead" if len(nodes) > 1 else None)
     assert found.turning_point().step == 0
-    assert str(found.turning_point()).startswith("No order keeps this promise: two lead")
+    assert str(found.turning_point()).startswith("The initial state already violates the property: two lead")
 
 
 def test_a_check_of_a_run_says_it_too():
