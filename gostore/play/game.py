@@ -1,7 +1,8 @@
-"""A run that a person leads, step by step, with all branches that were tried.
+"""The state of an interactive game: an execution that a person chooses step by step, with all branches tried so far.
 
-It is played on the pure world of :mod:`gostore.explore`: what is possible is the same for a player and for a search.
-Positions form a tree. Each has the world after its step; going back to one and choosing another step makes a branch.
+The game uses the model of :mod:`gostore.explore`, so a player and the model checker have the same choices. Positions
+form a tree. Each holds the global state after its step; going back to a position and choosing another step starts a new
+branch.
 """
 
 from __future__ import annotations
@@ -24,22 +25,23 @@ from gostore.protocol.values import unpack
 NETWORKS: Final = {"lossy": "once", "fifo": "fifo"}
 POSITIONS_MAX: Final = 2_000
 ORDER: Final = ("request", "message", "timer", "double", "lose", "cut", "cut_copy", "crash", "restart")
-"""Of the options of a node; copies, losses and power cuts stand beside what they belong to."""
+"""The order in which a node's options are listed. Duplication, loss and crash variants appear next to their step."""
 
 CUT: Final = ", but loses its power before this is saved, and starts again"
 _START: Final = Event("start")
 
 Told = tuple[str, int, Any, int]
-"""A step as a token has it, which also fits another search of the same class."""
+"""A step in the form that a replay token stores, which is valid in any search or game of the same class."""
 
 T = TypeVar("T")
 
 
 @dataclass(slots=True, eq=False)
 class Position:
-    """After a step. ``wrong``: what the step has broken; the run ends there.
+    """A node in the game tree: one step and the global state that it leads to.
 
-    ``outcomes``: what the step did to its node; after a power cut, also what its next start did.
+    ``wrong`` describes the violation that the step caused, if any; the execution ends there. ``outcomes`` holds the
+    step's effect on its node and, after a crash during a save, also the effect of the restart.
     """
 
     number: int
@@ -51,7 +53,7 @@ class Position:
     outcomes: tuple[Outcome, ...]
     walk: Walk
     arrives: str = ""
-    """The words of the option that led here."""
+    """The label of the option that led to this position."""
     wrong: str = ""
     kind: str = ""
     children: list[int] = field(default_factory=list)
@@ -59,7 +61,7 @@ class Position:
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """Something that can happen now. ``off``: why it may not, if a budget forbids it."""
+    """A move that is offered to the player. If it is disabled, as when its budget is used up, ``off`` is the reason."""
 
     node: int
     kind: str
@@ -69,9 +71,10 @@ class Option:
 
 
 class Game:
-    """``budget``: how often timers may expire, nodes crash and messages come twice.
+    """A tree of executions that a player explores, and the current position in it.
 
-    ``answers``: the random numbers, as in the search whose failure is played.
+    ``budget`` limits the timer expiries, crashes and duplicated messages. ``answers`` selects the random sequence,
+    which must match that of the search when a counterexample is played.
     """
 
     def __init__(self, found: Setup, budget: Budget, always: Invariant | None = None, answers: str = "any") -> None:
@@ -95,13 +98,16 @@ class Game:
     # moves
 
     def act(self, step: Step) -> Position:
-        """Let something happen now; a step that was tried here before is only gone to. Raises :class:`BadRequest`."""
-        # A lost message is named as one that arrives.
+        """Take ``step`` from the current position, and return the new position. Raises :class:`BadRequest`.
+
+        If the step was already tried here, the game moves to the existing position.
+        """
+        # A dropped message is identified in the same way as a delivered one.
         _, node, what, cut = self.now.walk.told(step._replace(kind="message") if step.kind == "lose" else step)
         return self.take((step.kind, node, what, cut))
 
     def take(self, told: Told) -> Position:
-        """The same for a step as a token has it."""
+        """Take a step that is given in the form that a token stores; otherwise the same as :meth:`act`."""
         if self.now.wrong:
             raise BadRequest("this run has ended: go back, and try something else")
         for child in self.now.children:
@@ -118,21 +124,22 @@ class Game:
         return position
 
     def go(self, number: int) -> None:
-        """To a position that was there before. Raises :class:`BadRequest`."""
+        """Move to the existing position ``number``. Raises :class:`BadRequest` if there is none."""
         if not 0 <= number < len(self.positions):
             raise BadRequest(f"there is no position {number}")
         self.at = number
 
     def load(self, steps: Iterable[Told]) -> None:
-        """Take the steps of a token from the start on."""
+        """Go back to the start and take the steps of a token, stopping at the first violation."""
         steps = list(steps)
         self.at = 0
-        for place, (kind, node, what, cut) in enumerate(steps):
+        for index, (kind, node, what, cut) in enumerate(steps):
             if self.now.wrong:
                 return
-            # Where all messages may arrive again, a token does not say that a copy stays under way.
+            # A token from the ``growing`` network does not mark duplicates, so look for a later delivery of the same
+            # message.
             again = kind == "message" and any(
-                later[0] in ("message", "double") and later[2] == what for later in steps[place + 1 :]
+                later[0] in ("message", "double") and later[2] == what for later in steps[index + 1 :]
             )
             self.take(("double" if again else kind, node, what, cut))
 
@@ -153,7 +160,7 @@ class Game:
             position.wrong, position.kind = wrong, "always"
         return position
 
-    # what belongs to a node's state may turn out on the way; then all is done once more
+    # A step may reveal more node state to track (Depends); all positions are then rebuilt.
 
     def _safely(self, work: Callable[[], T]) -> T:
         def again() -> T:
@@ -172,29 +179,29 @@ class Game:
         walk = Walk(rules)
         words = "All nodes have started." if self.found.start is None else "So far, all is as in the recording."
         first = Position(0, None, None, words, walk.world, None, (), walk)
-        made = [first]
+        rebuilt = [first]
         for old in self.positions[1:]:
             assert old.parent is not None
             assert old.told is not None
-            made.append(self._after(made[old.parent], old.told, old.number))
-            made[old.parent].children.append(old.number)
-        self.positions = made
+            rebuilt.append(self._after(rebuilt[old.parent], old.told, old.number))
+            rebuilt[old.parent].children.append(old.number)
+        self.positions = rebuilt
         self._stale = False
 
-    # what can happen
+    # available moves
 
     def possible(self) -> list[Step]:
-        """What can happen now, but for losses; nothing once the run has ended."""
+        """Return the enabled steps, not including message drops. The list is empty once the execution has ended."""
         if self.now.wrong:
             return []
         return self._safely(lambda: list(self.now.walk.rules.steps(self.now.walk.world)))
 
     def options(self) -> list[Option]:
-        """What can happen now, node by node; also what a budget forbids, with the reason."""
+        """Return the moves to offer for all nodes, including disabled ones with the reason, sorted by kind."""
         if self.now.wrong:
             return []
-        found = self._safely(lambda: list(self._options()))
-        return sorted(found, key=lambda option: ORDER.index(option.kind))
+        options = self._safely(lambda: list(self._options()))
+        return sorted(options, key=lambda option: ORDER.index(option.kind))
 
     def _options(self) -> Iterator[Option]:
         walk = self.now.walk
@@ -222,8 +229,8 @@ class Game:
         for node, number in enumerate(world.nodes):
             state = rules.nodes.states[number]
             if state.app >= 0 and not world.left.timers:
-                for place in state.due():
-                    name = state.timers[place][0]
+                for index in state.due():
+                    name = state.timers[index][0]
                     yield Option(
                         node, "timer", f"timer {name}", Step("timer", node, name), "no more timers in this game"
                     )
@@ -234,10 +241,10 @@ class Game:
 
     def _sentence(self, rules: Rules, world: World, step: Step) -> str:
         if step.kind not in ("message", "double", "lose"):
-            return text_of(rules, world, step)  # with the power cut, if there is one
+            return text_of(rules, world, step)  # this mentions a crash during a save, if there is one
         text, _, sender = self._words(rules, world, step).rpartition(" ← ")
         verb = {"message": "gets", "double": "gets", "lose": "never gets"}[step.kind]
-        copy = ", and a copy stays under way" if step.kind == "double" else ""
+        copy = ", and a copy stays in flight" if step.kind == "double" else ""
         return f'{self.names[step.node]} {verb} "{text}" from {sender}{copy}{CUT if step.cut else ""}'
 
     def _words(self, rules: Rules, world: World, step: Step) -> str:
@@ -256,45 +263,45 @@ class Game:
         running = rules.nodes.states[world.nodes[step.node]].app >= 0
         return "lose power, start again" if running else "start again"
 
-    # the way here
+    # the path to the current position
 
     def path(self, number: int | None = None) -> list[Position]:
-        """The positions from the first one to this one."""
-        found = [self.positions[self.at if number is None else number]]
-        while found[-1].parent is not None:
-            found.append(self.positions[found[-1].parent])
-        return found[::-1]
+        """Return the positions from the start to the position ``number``, which defaults to the current one."""
+        positions = [self.positions[self.at if number is None else number]]
+        while positions[-1].parent is not None:
+            positions.append(self.positions[positions[-1].parent])
+        return positions[::-1]
 
     def steps(self) -> list[Step]:
-        """Those that led here. A message that was lost is one that never arrives, which is no step."""
+        """Return the steps that led to the current position. Drops are omitted: such a message just never arrives."""
         return [position.step for position in self.path() if position.step is not None and position.step.kind != "lose"]
 
     def fewest(self) -> tuple[Told, ...]:
-        """Those of the steps here that are enough to break it. Leaves out one after the other."""
+        """Shrink the current execution by removing unneeded steps one at a time, and return those that remain."""
         rules = self.now.walk.rules
         failure = Failure(self.now.wrong, self.now.kind, self.steps())
         return tell(rules, shortened(rules, failure, self.always).steps)
 
     def token(self) -> Token:
-        """The way here as a token, which :func:`gostore.explore.replay.replay` repeats."""
-        found, rules = self.found, self.now.walk.rules
-        if found.start is not None:
-            raise BadRequest("this game begins in the middle of a recording, so that its steps are no whole run")
-        classes = {name: hash_of(program) for name, program in zip(found.names, found.programs, strict=True)}
-        check = found.check if isinstance(found.check, str) else None
+        """Return the current execution as a token that :func:`gostore.explore.replay.replay` can replay."""
+        config, rules = self.found, self.now.walk.rules
+        if config.start is not None:
+            raise BadRequest("this game begins in the middle of a recording, so its steps cannot be saved as a token")
+        classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
+        check = config.check if isinstance(config.check, str) else None
         return Token(
-            len(found.names), found.channels, rules.network, rules.nodes.answers.kind, found.asks, check,
+            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks, check,
             tell(rules, self.steps()), self.now.wrong, self.now.kind, classes,
         )  # fmt: skip
 
     def guilty(self) -> list[str]:
-        """The nodes that are enough to break the invariant. Only where it is broken."""
+        """Return a minimal list of nodes whose states violate the invariant. Call this only if it is violated."""
         assert self.always is not None
         always, apps = self.always, self.now.walk.rules.apps(self._world(self.now).nodes)
         return enough(list(apps), lambda names: judged(always, {name: apps[name] for name in names}))
 
     def _world(self, position: Position) -> World:
-        """The one after a step; if it broke something, with what it did to its node."""
+        """Return the global state at ``position``. After a violating step, it includes the effect on that node."""
         world = position.walk.world
         if position.wrong and position.step is not None:
             node, state = position.step.node, position.outcomes[-1].state
@@ -302,7 +309,7 @@ class Game:
         return world
 
     def attributes(self, position: Position) -> dict[str, dict[str, str]]:
-        """Of the nodes that run then."""
+        """Return the attributes of each node that is running at ``position``, as shortened strings."""
         return position.walk.rules.attributes(self._world(position))
 
 

@@ -1,4 +1,4 @@
-"""Makes a situation happen that did not occur by itself: a run of few steps in which it does, to play on from there."""
+"""Searches random executions for a short one in which a given situation occurs, so that a player can continue it."""
 
 from __future__ import annotations
 
@@ -14,25 +14,25 @@ from gostore.play.picture import Story
 from gostore.play.situations import UNSAVED, Facts
 
 STEPS: Final = 24
-"""Of a random run."""
+"""The maximum number of steps in a random execution."""
 
 RUNS_EACH: Final = 40
-"""Random runs of each length in which a situation is looked for."""
+"""The number of random executions of each length that are searched for a situation."""
 
 BUDGET: Final = Budget(timers=3, crashes=1, doubles=2)
 
 LOSS: Final = 0.1
-"""How often a message is lost that could arrive."""
+"""The probability that a random execution drops a message instead of delivering it."""
 
 
 def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: int, length: int = STEPS) -> Game:
-    """A game of random steps."""
+    """Play up to ``length`` random steps, determined by ``seed``, and return the game."""
     game, rng = Game(found, budget, always), random.Random(seed)
     while len(game.positions) <= length and (steps := game.possible()):
         kinds: dict[str, list[Step]] = {}
         for step in steps:
             kinds.setdefault("cut" if step.cut else step.kind, []).append(step)
-        # Of each kind as often: messages are many, and power cuts few.
+        # Choose the kind of step first. Otherwise the many messages would crowd out the few crashes.
         step = rng.choice(kinds[rng.choice(sorted(kinds))])
         if step.kind == "message" and not step.cut and found.channels != "fifo" and rng.random() < LOSS:
             step = step._replace(kind="lose")
@@ -41,7 +41,7 @@ def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: in
 
 
 def facts_of(game: Game) -> Facts:
-    """The situations on the way to the present position."""
+    """Count the situations that occurred on the path to the game's current position."""
     facts = Facts().read(Story(game).events)
     for position in game.path():
         facts.saves |= any(outcome.cuts for outcome in position.outcomes)
@@ -50,9 +50,9 @@ def facts_of(game: Game) -> Facts:
 
 
 def steps_to(found: Setup, situation: str, always: Invariant | None) -> list[Told]:
-    """A short run in which this happens: first those of one step are tried, then those of two, and so on.
+    """Return the steps of a short execution in which ``situation`` occurs, trying lengths in increasing order.
 
-    Raises :class:`BadRequest` if none was found.
+    Raises :class:`BadRequest` if none is found.
     """
     for length in range(1, STEPS + 1):
         for seed in range(RUNS_EACH):

@@ -1,22 +1,22 @@
-// The table of gostore/play/passed.py. Joined with places.js and small.js of gostore/viz.
+// The front end of the table in gostore/play/passed.py. It is concatenated with places.js and small.js from gostore/viz.
 
 function show(model, element) {
   const table = make("table", {});
-  const place = make("div", { "aria-live": "polite" }); // where the game appears
+  const gameArea = make("div", { "aria-live": "polite" }); // where the game appears
   const buttons = model.get("rows").map(([situation, count], row) => {
     const button = make("button", { title: `A short run in which ${situation}, to play on from there` }, "Make it happen");
     button.disabled = !model.get("playable");
     button.addEventListener("click", () => {
       for (const other of buttons) other.disabled = true;
-      place.textContent = `Looking for a run in which ${situation} …`;
+      gameArea.textContent = `Looking for a run in which ${situation} …`;
       model.send({ type: "make", row });
     });
     table.append(make("tr", { "data-never": !count }, make("td", {}, situation), make("td", {}, count ? `${count}×` : "never"), make("td", {}, button)));
     return button;
   });
-  element.replaceChildren(make("div", { class: "gs-passed" }, make("p", {}, make("b", {}, model.get("head"))), table, place));
+  element.replaceChildren(make("div", { class: "gs-passed" }, make("p", {}, make("b", {}, model.get("head"))), table, gameArea));
   model.on("change:shown", () => {
-    place.innerHTML = model.get("shown").html; // the kernel's own output, like any cell's
+    gameArea.innerHTML = model.get("shown").html; // trusted like any cell output, because the kernel generated it
     for (const button of buttons) button.disabled = false;
   });
 }

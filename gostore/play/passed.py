@@ -1,4 +1,4 @@
-"""What a check that found nothing wrong has not seen: a table of situations, with a button that makes one happen."""
+"""A coverage table for a passing check: which situations occurred, with a button to reproduce each of them."""
 
 from __future__ import annotations
 
@@ -26,47 +26,50 @@ from gostore.viz.scene import plural
 from gostore.viz.still import live
 
 ORDERS: Final = 100
-"""Of a search that has tried all, so many are drawn and counted."""
+"""The number of random executions that are sampled to report the coverage of a search."""
 
 ASKED: Final = 6
-"""Requests of each client of a run that are taken over into a game."""
+"""The maximum number of requests per client that are copied from a run into a game."""
 CLIENTS: Final = 8
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Situations:
-    """``counts``: how often each situation occurred in all ``runs`` together, as far as it can with such a class."""
+    """A coverage report: how often each situation, such as a lost message or a restart, occurred in some runs.
+
+    ``counts`` is summed over all ``runs``, and omits the situations that cannot occur with this protocol.
+    """
 
     counts: Mapping[str, int]
     runs: int
-    _found: Setup | None = None
+    _config: Setup | None = None
     _always: Invariant | None = None
 
     @property
     def never(self) -> tuple[str, ...]:
-        """Those that did not occur."""
+        """The situations that could have occurred, but did not."""
         return tuple(situation for situation, count in self.counts.items() if not count)
 
     @property
     def playable(self) -> bool:
-        """Whether :meth:`make` works: the class is in this process."""
-        return self._found is not None
+        """Whether :meth:`make` is available, which requires the protocol class to be in this process."""
+        return self._config is not None
 
     def make(self, situation: str | int) -> Player:
-        """A game that begins with a short run in which this happens; see ``docs/play.md``.
+        """Open a game that starts with a short execution in which ``situation`` occurs; see ``docs/play.md``.
 
-        ``situation``: its text, or its number among all of ``counts``, from 1. Raises :class:`BadRequest`.
+        ``situation`` is its text, or its position in ``counts``, counted from 1. Raises :class:`BadRequest`.
         """
         names = list(self.counts)
         if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):
             situation = names[situation - 1]
         if situation not in names:
             raise BadRequest(f"make({situation!r}): name a situation, or its number from 1 to {len(names)}")
-        if self._found is None:
+        if self._config is None:
             raise BadRequest("only the class of a simulated cluster can be led into a situation")
-        steps = steps_to(self._found, str(situation), self._always)
-        player = game_of(self._found, self._always)
-        player.begin(steps, f"Now {situation}. Does your class still keep its promise? Go on from here.")
+        steps = steps_to(self._config, str(situation), self._always)
+        player = game_of(self._config, self._always)
+        player.begin(steps, f"Now {situation}. Is your class still correct? Go on from here.")
         return player
 
     def __repr__(self) -> str:
@@ -82,7 +85,7 @@ class Situations:
 
 
 class Table(Placed):
-    """The table of :class:`Situations`; a button asks the kernel for the game."""
+    """The notebook widget that shows :class:`Situations` as a table. Each row has a button that opens a game."""
 
     _esm = small(Path(__file__).with_name("passed.js"))
     _css = Path(__file__).with_name("passed.css").read_text(encoding="utf-8")
@@ -90,7 +93,7 @@ class Table(Placed):
     rows: Any = traitlets.List().tag(sync=True)
     playable = traitlets.Bool().tag(sync=True)
     shown = traitlets.Dict().tag(sync=True)
-    """``{"row", "html"}`` of the situation that was asked for last."""
+    """The game for the most recently requested situation, as ``{"row", "html"}``."""
 
     def __init__(self, situations: Situations) -> None:
         self._situations = situations
@@ -105,10 +108,10 @@ class Table(Placed):
         match content:
             case {"type": "make", "row": int(row)} if 0 <= row < len(self.rows):
                 try:
-                    found = self._situations.make(row + 1).still()
+                    html = self._situations.make(row + 1).still()
                 except GoStoreError as error:
-                    found = f"<p>{escape(error.message)}</p>"
-                self.shown = {"row": row, "html": found}
+                    html = f"<p>{escape(error.message)}</p>"
+                self.shown = {"row": row, "html": html}
 
     def still(self) -> str:
         rows = "".join(
@@ -122,7 +125,10 @@ class Table(Placed):
 
 
 def situations_of(clusters: Any, check: Any = None) -> Situations:
-    """Of the runs of one class. ``check``: what it promises, as for :func:`gostore.check`."""
+    """Count the situations in one or more runs of a protocol.
+
+    ``check`` is the property that the games will check, as for :func:`gostore.check`.
+    """
     runs = list(clusters) if isinstance(clusters, Iterable) else [clusters]
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
@@ -131,33 +137,37 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
         facts.found[UNSAVED] += getattr(run, "unsaved", 0)
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(run.channels))
-    found, always = _setup_of(runs[0], check)
-    return Situations({one: counts[one] for one in SITUATIONS if one in possible}, len(runs), found, always)
+    config, always = _setup_of(runs[0], check)
+    return Situations(
+        {situation: counts[situation] for situation in SITUATIONS if situation in possible}, len(runs), config, always
+    )
 
 
 def _setup_of(run: Any, check: Any) -> tuple[Setup | None, Invariant | None]:
-    """What can be played of a run; nothing of one in real processes."""
+    """Return the setup and invariant for playing a run's protocol, or ``(None, None)``, as for real processes."""
     if not hasattr(run, "programs"):
         return None, None
     judge, always = judges_of(check, None)
     programs = run.programs()
     asks = {client: requests[:ASKED] for client, requests in list(asks_of_run(run).items())[:CLIENTS]}
     try:
-        found = setup(
+        config = setup(
             next(iter(programs.values())), len(programs), ask=asks, check=judge, others=dict(programs),
             channels=run.channels,
         )  # fmt: skip
-    except GoStoreError:  # more nodes than can be played, or a class that cannot be copied
+    except GoStoreError:  # too many nodes for a game, or a class whose state cannot be copied
         return None, None
-    return found, always
+    return config, always
 
 
 def situations_of_search(found: Setup, always: Invariant | None, budget: Budget) -> Situations:
-    """Of some of the orders that a search has tried."""
+    """Count the situations in a random sample of the executions that a search covers."""
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
     for seed in range(ORDERS):
         facts = facts_of(random_game(found, budget, always, seed))
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(found.channels))
-    return Situations({one: counts[one] for one in SITUATIONS if one in possible}, ORDERS, found, always)
+    return Situations(
+        {situation: counts[situation] for situation in SITUATIONS if situation in possible}, ORDERS, found, always
+    )

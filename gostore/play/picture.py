@@ -1,4 +1,4 @@
-"""The steps of a game as events, so that they are drawn and judged as those of any other run."""
+"""Converts the steps of a game to journal events, so that they can be drawn and checked like any other run."""
 
 from __future__ import annotations
 
@@ -25,13 +25,14 @@ from gostore.viz.spacetime import DiagramRow, SpaceTime, space_time
 
 ROWS_MAX = 60
 NAMES_EVERY = 12
-"""The game shows some twenty rows at a time."""
+"""The number of diagram rows after which the node names are repeated. The game shows about twenty rows at a time."""
 
 
 class Story:
-    """``events`` of the way to the present position, with the step as their time, and the ``history`` of its clients.
+    """The journal ``events`` and client ``history`` of the path to a game's current position.
 
-    ``words``: of events for which there is no kind, by their place.
+    The time of an event is the number of its step. ``words`` maps the index of an event to a custom label, for
+    occurrences that have no event kind of their own.
     """
 
     def __init__(self, game: Game) -> None:
@@ -39,21 +40,21 @@ class Story:
         self.words: dict[int, str] = {}
         self.history = History(MODEL)
         self.latest: list[Event] = []
-        """Those of the last step."""
+        """The events of the last step."""
         self._game = game
         self._sent = [0] * len(game.names)
         self._lives = dict.fromkeys(game.names, 0)
         self._seq: dict[str, int] = {}
         self._open: dict[int, Operation] = {}
-        self._said: dict[int, Event] = {}
-        """The latest event of each operation."""
+        self._latest_event: dict[int, Event] = {}
+        """Maps the id of each operation to its latest event."""
         self._delivered: list[Delivery] = []
         if (start := game.found.start) is not None:
             self.history, self._open = history_before(start)
         for step, position in enumerate(game.path()):
-            begun = len(self.events)
-            self._tell(position, float(step))
-            self.latest = self.events[begun:]
+            first_index = len(self.events)
+            self._add_position(position, float(step))
+            self.latest = self.events[first_index:]
 
     def _add(self, node: str, kind: str, time_s: float, cause: Any = None, **data: Any) -> None:
         seq = self._seq[node] = self._seq.get(node, 0) + 1
@@ -63,21 +64,21 @@ class Story:
             self._delivered.append(Delivery(node, data["value"], time_s, event))
 
     def _start(self, node: str, time_s: float) -> None:
-        # A state does not say how often its node has started: states that differ in nothing else are one.
+        # Count starts here: the model merges states that differ only in their incarnation number.
         self._lives[node] += 1
         self._add(node, "node_started", time_s, incarnation=self._lives[node])
 
-    def _tell(self, position: Position, time_s: float) -> None:
+    def _add_position(self, position: Position, time_s: float) -> None:
         rules = position.walk.rules
         if position.step is None:
             sent = rules.sent_before(position.before)
             for node, name in enumerate(self._game.names):
-                begun = self._game.found.start is None
+                from_start = self._game.found.start is None
                 if rules.nodes.states[position.before.nodes[node]].app >= 0:
-                    if not begun:
+                    if not from_start:
                         self.words[len(self.events)] = f"{name}, as recorded"
                     self._start(name, time_s)
-                self._outcome(node, rules.nodes.start(node) if begun else Outcome(0, tuple(sent[node])), time_s)
+                self._outcome(node, rules.nodes.start(node) if from_start else Outcome(0, tuple(sent[node])), time_s)
             return
         step, name = position.step, self._game.names[position.step.node]
         match step.kind:
@@ -95,15 +96,15 @@ class Story:
                           transport="udp", **{"from": sender})  # fmt: skip
             case "request":
                 number = rules.clients.request(position.before.clients, step.what)
-                client, place = divmod(number, REQUESTS_MAX)
-                ask = rules.clients.asks[client][place]
+                client, request_index = divmod(number, REQUESTS_MAX)
+                ask = rules.clients.asks[client][request_index]
                 self._open[number] = self.history.invoke(
                     ask.client, ask.kind, None, {"node": name, "args": list(ask.args)}, time_s=time_s
                 )
                 self._add(
                     name, "request", time_s, operation=number, name=ask.kind, args=[short(arg) for arg in ask.args]
                 )
-                self._said[self._open[number].id] = self.events[-1]
+                self._latest_event[self._open[number].id] = self.events[-1]
             case "timer":
                 self.words[len(self.events)] = f"timer {step.what} expires"
                 self._add(name, "note", time_s, text=f"timer {step.what}")
@@ -131,13 +132,13 @@ class Story:
                       service="protocol", function=message.label, frame="message", request=0, bytes=len(message.data),
                       transport="udp", content=content_of(message.data))  # fmt: skip
         for request, ok, data in outcome.told.replies:
-            client, place = divmod(request, REQUESTS_MAX)
+            client, request_index = divmod(request, REQUESTS_MAX)
             value = unpack(data)
             operation = self._open.pop(request, None)
-            kind = operation.kind if operation is not None else rules.clients.asks[client][place].kind
+            kind = operation.kind if operation is not None else rules.clients.asks[client][request_index].kind
             self._add(name, "reply", time_s, operation=request, name=kind, value=short(value), ok=ok)
             if operation is not None:
-                self._said[operation.id] = self.events[-1]
+                self._latest_event[operation.id] = self.events[-1]
                 if ok:
                     self.history.ok(operation, value, time_s=time_s)
                 else:
@@ -149,43 +150,45 @@ class Story:
                       line=0, text="")  # fmt: skip
 
     def sentence(self) -> str:
-        """What is wrong, in the words of the check."""
+        """Return the check's description of the violation at the current position."""
         return self.judged()[0]
 
     def judged(self) -> tuple[str, list[Event]]:
-        """What is wrong, in the words of the check, and the events that contradict each other."""
+        """Return the check's description of the violation, and the events that together show it."""
         game, now = self._game, self._game.now
         check = game.found.check
         match now.kind:
             case "check" if isinstance(check, str):
-                answer = check_run(self._delivered if check in CHECKS else self.history, check)
-                if not answer and answer.verdict != "unknown":
-                    return answer.sentence, [event for fact in answer.about if (event := self._event_of(fact))]
+                result = check_run(self._delivered if check in CHECKS else self.history, check)
+                if not result and result.verdict != "unknown":
+                    return result.sentence, [event for fact in result.about if (event := self._event_of(fact))]
             case "check" if isinstance(check, Delivered) and self._delivered:
                 return now.wrong, [delivery.event for delivery in enough(self._delivered, check)]
             case "always" if game.always is not None:
                 last = {event.node: event for event in self.events}
                 return now.wrong, [last[name] for name in game.guilty()]
             case "waits":
-                return now.wrong, [self._said[operation.id] for operation in self._open.values()]
+                return now.wrong, [self._latest_event[operation.id] for operation in self._open.values()]
         return now.wrong, self.latest[-1:]
 
     def _event_of(self, fact: Any) -> Event | None:
-        """None for what happened before the game."""
-        return self._said.get(fact.id) if isinstance(fact, Operation) else fact.event
+        """Return the event for an operation or delivery, or None if it happened before the game started."""
+        return self._latest_event.get(fact.id) if isinstance(fact, Operation) else fact.event
 
     def diagram(self, title: str, width_px: int) -> SpaceTime:
-        """The latest steps."""
-        found = space_time(self.events, title=title, events_max=ROWS_MAX, width_px=width_px)
-        told = {(self.events[place].node, self.events[place].seq): words for place, words in self.words.items()}
+        """Return a space-time diagram of the most recent steps, with the events of any violation marked."""
+        diagram = space_time(self.events, title=title, events_max=ROWS_MAX, width_px=width_px)
+        labels = {
+            (self.events[position].node, self.events[position].seq): words for position, words in self.words.items()
+        }
         rows = tuple(
-            DiagramRow(row.event, told.get((row.event.node, row.event.seq), row.words), row.source)
-            for row in found.rows
+            DiagramRow(row.event, labels.get((row.event.node, row.event.seq), row.words), row.source)
+            for row in diagram.rows
         )
         facts = self.judged()[1] if self._game.now.wrong else []
         marked = tuple(index for index, row in enumerate(rows) if row.event in facts)
         note = plural(len(self._game.path()) - 1, "step")
         return replace(
-            found, rows=rows, note=note, clock="step", marked=marked, focus=marked[-1] if marked else None,
+            diagram, rows=rows, note=note, clock="step", marked=marked, focus=marked[-1] if marked else None,
             names_every=NAMES_EVERY,
         )  # fmt: skip

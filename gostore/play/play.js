@@ -1,15 +1,15 @@
-// The game of gostore/play. The kernel holds the world; this draws a position and sends what was chosen.
-// Joined with places.js, cards.js and small.js of gostore/viz.
+// The front end of the game. The kernel holds the global state; this draws a position and sends the player's choice.
+// It is concatenated with places.js, cards.js and small.js from gostore/viz.
 
 const SVG = "http://www.w3.org/2000/svg";
 const KINDS = {
-  double: ["2×", "deliver, and keep a copy under way"],
+  double: ["2×", "deliver, and keep a copy in flight"],
   lose: ["✕", "lose it"],
   cut: ["⚡", "let it happen, but cut the power before this is saved"],
-  cut_copy: ["2×⚡", "deliver, keep a copy under way, and cut the power before this is saved"],
+  cut_copy: ["2×⚡", "deliver, keep a copy in flight, and cut the power before this is saved"],
 };
 const HELP = "Tab and Enter choose · ← back · → forward · ↑ ↓ other branches · u undo";
-const games = new WeakMap(); // model -> what is drawn: an output that is written anew gets the same
+const games = new WeakMap(); // model -> its DOM tree, which is reused when the notebook rewrites the output
 
 function show(model, element) {
   const known = games.get(model);
@@ -49,14 +49,14 @@ function show(model, element) {
   const note = make("p", { class: "gs-note" }, HELP);
   const tree = document.createElementNS(SVG, "svg");
   tree.classList.add("gs-tree");
-  tree.setAttribute("aria-hidden", "true"); // the arrow keys do the same
+  tree.setAttribute("aria-hidden", "true"); // the arrow keys offer the same navigation
   const diagram = make("div", { class: "gs-play-diagram" });
   const controls = make("div", { class: "gs-controls" }, back, forward, again, search, lights);
   root.append(make("h3", {}, model.get("title")), controls, note, wrong, says, cards.element, tree, diagram);
 
   const view = () => model.get("view");
   const childrenOf = (number) => view().tree.flatMap(([parent], child) => (parent === number ? [child] : []));
-  const last = new Map(); // position -> the child that was left last
+  const last = new Map(); // position -> the child that was visited last, for redo
   const undo = () => {
     const { at, tree: positions } = view();
     if (positions[at][0] === null) return;
@@ -67,7 +67,7 @@ function show(model, element) {
     const children = childrenOf(view().at);
     if (children.length) send({ type: "go", to: last.get(view().at) ?? children[children.length - 1] });
   };
-  const beside = (by) => {
+  const switchBranch = (by) => {
     const { at, tree: positions } = view();
     const all = childrenOf(positions[at][0]);
     if (all.length > 1) send({ type: "go", to: all[(all.indexOf(at) + by + all.length) % all.length] });
@@ -77,22 +77,22 @@ function show(model, element) {
     const active = document.activeElement?.dataset?.option !== undefined ? document.activeElement : null;
     const node = active?.closest("section")?.getAttribute("aria-label");
     const lines = new Map([...boxes.keys()].map((name) => [name, []]));
-    const messages = new Map(); // what can happen -> its line, for the copy, the loss and the power cut
+    const messages = new Map(); // option -> its line, to which the duplicate, drop and crash buttons are added
     const names = model.get("names");
-    view().options.forEach(([place, kind, words, off], number) => {
+    view().options.forEach(([nodeIndex, kind, words, off], number) => {
       const [sign, title] = KINDS[kind] ?? [words, kind === "message" ? `deliver ${words}` : words];
       const one = make("button", { "data-option": number, "data-kind": kind, title: off || title, "aria-label": KINDS[kind] ? `${title}: ${words}` : title }, sign);
       one.disabled = Boolean(off);
       one.addEventListener("click", () => {
-        // The answer to a click: the message leaves at once, while the kernel works out what it does.
-        if (names.includes(words.split(" ← ").pop()) && kind !== "lose") flying = cards.fly(words.split(" ← ").pop(), names[place], words.slice(0, words.lastIndexOf(" ← ")));
-        else if (kind === "request") flying = cards.fly(null, names[place], words.slice(5));
+        // Give immediate feedback: start the animation while the kernel computes the step.
+        if (names.includes(words.split(" ← ").pop()) && kind !== "lose") flying = cards.fly(words.split(" ← ").pop(), names[nodeIndex], words.slice(0, words.lastIndexOf(" ← ")));
+        else if (kind === "request") flying = cards.fly(null, names[nodeIndex], words.slice(5));
         send({ type: "act", option: number });
       });
-      if (KINDS[kind]) return void messages.get(`${place} ${words}`)?.append(one);
+      if (KINDS[kind]) return void messages.get(`${nodeIndex} ${words}`)?.append(one);
       const line = make("div", {}, one);
-      lines.get(names[place]).push(line);
-      messages.set(`${place} ${words}`, line);
+      lines.get(names[nodeIndex]).push(line);
+      messages.set(`${nodeIndex} ${words}`, line);
     });
     for (const [name, box] of boxes) box.replaceChildren(...lines.get(name));
     if (active) (boxes.get(node)?.querySelector("button:enabled") ?? root.querySelector("[data-option]:enabled") ?? root).focus({ preventScroll: true });
@@ -152,18 +152,18 @@ function show(model, element) {
   };
   let waits = 0;
   const drawDiagram = () => {
-    // After the frame that shows the position: the diagram is large, and a click wants its answer at once.
+    // Wait until the position has been painted: the diagram is large, and would delay the response to a click.
     cancelAnimationFrame(waits);
     waits = requestAnimationFrame(() => {
       setTimeout(() => {
-        diagram.innerHTML = model.get("picture"); // made by the kernel, with every text escaped
+        diagram.innerHTML = model.get("picture"); // generated by the kernel, which escapes all strings
         diagram.scrollTop = diagram.scrollHeight;
       });
     });
   };
   root.addEventListener("keydown", (event) => {
-    const act = { ArrowLeft: undo, u: undo, ArrowRight: redo, ArrowUp: () => beside(-1), ArrowDown: () => beside(1) }[event.key];
-    if (event.key !== "Tab") event.stopPropagation(); // the notebook has keys of its own
+    const act = { ArrowLeft: undo, u: undo, ArrowRight: redo, ArrowUp: () => switchBranch(-1), ArrowDown: () => switchBranch(1) }[event.key];
+    if (event.key !== "Tab") event.stopPropagation(); // do not trigger the notebook's keyboard shortcuts
     if (!act || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
     act();

@@ -1,4 +1,4 @@
-"""``gs.play(Turn, 3)``: the game in a notebook, with mouse or keyboard."""
+"""The notebook widget for the game that ``gs.play(Turn, 3)`` opens, controlled with the mouse or the keyboard."""
 
 from __future__ import annotations
 
@@ -34,36 +34,36 @@ from gostore.viz.steps import state_after
 from gostore.viz.still import live_image
 
 LIMIT_S: Final = 10.0
-"""Of "Show me how it breaks"."""
+"""The time limit of the search behind the button "Show me how it breaks"."""
 SEARCHED: Final = 3
-"""Clients, and requests of each."""
+"""The maximum number of clients, and of requests per client, in the search behind "Show me how it breaks"."""
 KEEP_S: Final = 1.5
-"""After the last step, the picture in the notebook is renewed: writing an output anew would disturb a player."""
+"""The idle time before the notebook's saved image of the game is updated. Rewriting the output disturbs a player."""
 WIDTH_PX: Final = 720
 TIMERS: Final = 50
 CRASHES: Final = 5
 DOUBLES: Final = 50
-"""How often these may happen in a game."""
+"""The default number of duplicated messages allowed in a game. The two constants above limit timers and crashes."""
 BEFORE: Final = 30
-"""Steps of a recording before its failure, if all are too many or do not fit."""
+"""The number of steps before the violation at which a game starts, if the whole recording cannot be played."""
 
 
 class Player(Placed):
-    """A game; see :func:`play`. ``game``: its positions."""
+    """The notebook widget for an interactive game; see :func:`play`. ``game`` holds its tree of positions."""
 
     _esm = small(HOME / "cards.js", Path(__file__).with_name("play.js"))
     _css = (HOME / "cards.css").read_text(encoding="utf-8") + Path(__file__).with_name("play.css").read_text("utf-8")
     title = traitlets.Unicode().tag(sync=True)
     names = traitlets.List(traitlets.Unicode()).tag(sync=True)
     view = traitlets.Dict().tag(sync=True)
-    """The present position, ready to draw."""
+    """The current position, as the data that the front end draws."""
     picture = traitlets.Unicode().tag(sync=True)
-    """Its space-time diagram. It is large, so it follows when the position is on the screen."""
+    """The space-time diagram of the current position, as SVG. It is large, so it is sent after ``view``."""
 
     def __init__(
         self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = "any"
     ) -> None:
-        self._found, self.budget, self._always, self._answers = found, budget, always, answers
+        self._config, self.budget, self._always, self._answers = found, budget, always, answers
         self.game = Game(found, budget, always, answers)
         self._options: list[Option] = []
         self._keeper: asyncio.TimerHandle | None = None
@@ -72,30 +72,30 @@ class Player(Placed):
         self._draw()
         self.on_msg(self._on_message)
 
-    # what a person has of it
+    # the public interface
 
     @property
     def token(self) -> str:
-        """The steps so far as a short text: ``gs.replay(player.token, Turn)`` repeats them. It holds no code."""
+        """The steps so far as a replay token for ``gs.replay(player.token, Turn)``. It contains no code."""
         return str(self.game.token())
 
     @property
     def schedule(self) -> list[tuple[Any, ...]] | None:
-        """The fewest steps that break it as requests and faults with times, for the labs' "break it".
+        """The shortened counterexample as timed requests and faults, for the labs' "break it".
 
-        None while nothing is wrong, and where requests and faults cannot express it.
+        It is None if there is no violation, or if requests and faults cannot express it.
         """
         if not self.game.now.wrong:
             return None
-        return schedule_of(replace(self.game.token(), steps=self.game.fewest()), self._found, self._always)
+        return schedule_of(replace(self.game.token(), steps=self.game.fewest()), self._config, self._always)
 
     @property
     def steps(self) -> list[str]:
-        """The steps so far, one sentence each."""
+        """The steps that led to the current position, with one sentence for each."""
         return [position.words for position in self.game.path()[1:]]
 
     def space_time(self) -> SpaceTime:
-        """The steps so far as a space-time diagram."""
+        """Return the steps so far as a space-time diagram."""
         story = Story(self.game)
         return story.diagram(story.sentence() if self.game.now.wrong else self.title, WIDTH_PX)
 
@@ -106,7 +106,7 @@ class Player(Placed):
     def __repr__(self) -> str:
         return f"<{self.title}: {self._wrong or f'{len(self.steps)} steps, nothing is wrong'}>"
 
-    # messages of the page
+    # messages from the front end
 
     def _on_message(self, _: Any, content: Any, __: Any) -> None:
         note = ""
@@ -117,7 +117,7 @@ class Player(Placed):
                 case {"type": "go", "to": int(number)}:
                     self.game.go(number)
                 case {"type": "again"}:
-                    self.game = Game(self._found, self.budget, self._always, self._answers)
+                    self.game = Game(self._config, self.budget, self._always, self._answers)
                 case {"type": "search"}:
                     note = self._search()
                 case _:
@@ -128,24 +128,24 @@ class Player(Placed):
         self._keep_soon()
 
     def _search(self) -> str:
-        """Load the shortest failure; it is then the way on from the start."""
-        found = explore(
-            self._found.programs[0], len(self.names), ask=_asked(self._found), check=self._found.check,
+        """Search for the shortest counterexample, load it into the game, and return a message for the player."""
+        result = explore(
+            self._config.programs[0], len(self.names), ask=_first_requests(self._config), check=self._config.check,
             always=self._always, timers=min(self.budget.timers, 3), crashes=min(self.budget.crashes, 1),
-            others=dict(zip(self.names, self._found.programs, strict=True)), channels=self._found.channels,
+            others=dict(zip(self.names, self._config.programs, strict=True)), channels=self._config.channels,
             limit_s=LIMIT_S,
         )  # fmt: skip
-        if found.token is None:
-            return found.sentence
-        return self.load(Token.parse(found.token).steps)
+        if result.token is None:
+            return result.sentence
+        return self.load(Token.parse(result.token).steps)
 
     def begin(self, steps: Iterable[Told], note: str) -> None:
-        """Take these steps, and go on from there. ``note``: what the player reads then."""
+        """Take ``steps`` from the start, let the player continue from there, and show the message ``note``."""
         self.game.load(steps)
         self._draw(note)
 
     def load(self, steps: Iterable[Told]) -> str:
-        """Make these steps the way on from the start; what they lead to, in a sentence."""
+        """Add ``steps`` as a branch, go back to the start, and return a sentence that says where they lead."""
         self.game.load(steps)
         end = self.game.at
         wrong = Story(self.game).sentence()
@@ -188,7 +188,7 @@ class Player(Placed):
         }
 
     def _flight(self) -> list[str | None]:
-        """(from, to, text) of the message that has just arrived."""
+        """Return [sender, receiver, text] of the message or request that has just arrived, for the animation."""
         now = self.game.now
         if now.step is None or now.step.kind not in ("message", "double", "request"):
             return [None, None, ""]
@@ -196,17 +196,17 @@ class Player(Placed):
         return [sender or None, self.names[now.step.node], text.removeprefix("ask: ")]
 
     def _lights(self) -> list[list[Any]]:
-        """(name, fine) of each check, at this moment."""
+        """Return [name, passing] for each check at the current position, for the status lights."""
         lights = []
         kind = self.game.now.kind
-        if self._found.check is not None:
-            name = self._found.check if isinstance(self._found.check, str) else "check"
+        if self._config.check is not None:
+            name = self._config.check if isinstance(self._config.check, str) else "check"
             lights.append([name, kind != "check"])
         if self._always is not None:
             lights.append([getattr(self._always, "__name__", "always").replace("_", " "), kind != "always"])
         return [*lights, ["no exception", kind != "failed"]]
 
-    # the notebook's own picture
+    # the static image that is saved in the notebook
 
     def _keep_soon(self) -> None:
         if self._keeper is not None:
@@ -224,7 +224,7 @@ class Player(Placed):
 
 
 def open_failure(found: Setup, token: Token, always: Invariant | None) -> Player:
-    """A game that begins with the failure of a search."""
+    """Return a game in which the counterexample of a search is loaded, positioned at its start."""
     player = game_of(found, always, token.answers)
     player._draw(player.load(token.steps))
     return player
@@ -233,7 +233,7 @@ def open_failure(found: Setup, token: Token, always: Invariant | None) -> Player
 def game_of(
     found: Setup, always: Invariant | None, answers: str = "any", *, timers: int = TIMERS, crashes: int = CRASHES
 ) -> Player:
-    """A game with all that a search can do, and its promise as the light."""
+    """Return a new game for a search configuration, in which every kind of fault is allowed and checked."""
     budget = Budget(timers, crashes, 0 if found.channels == "fifo" else DOUBLES)
     return Player(found, budget, always, f"You are the network of {found.programs[0].name}", answers)
 
@@ -242,34 +242,36 @@ def play_recording(
     recording: Recording | Repeated | str | PathLike[str], protocol: Any, check: Any, always: Invariant | None,
     others: Mapping[str, Any] | None, step: int | None,
 ) -> Player:  # fmt: skip
-    """A game that opens at the failure of a recorded run. ``step``: where it begins, by default :data:`BEFORE` earlier.
+    """Return a game that replays a recorded run up to its violation.
 
-    It begins with the start of the nodes if all steps fit a game, which knows no clocks, and draws numbers of its own.
+    ``step`` is the recorded step at which the game starts. By default the game starts with the nodes' first start,
+    provided that all steps fit: a game has no real clocks and uses its own random numbers. Otherwise it starts
+    :data:`BEFORE` steps before the violation.
     """
-    found = recording.recording if isinstance(recording, Repeated) else opened_recording(recording)
-    if found.missing:
-        node, why = next(iter(found.missing.items()))
-        raise BadRequest(f"this run can be repeated, but not played, as {node} is unknown: {why}")
+    loaded = recording.recording if isinstance(recording, Repeated) else opened_recording(recording)
+    if loaded.missing:
+        node, why = next(iter(loaded.missing.items()))
+        raise BadRequest(f"this run can be repeated, but not played, as the inputs of {node} are missing: {why}")
     if check is None and always is None:
-        check = model_of([asked.kind for asked in found.asked])
+        check = model_of([request.kind for request in loaded.asked])
     run = recording if isinstance(recording, Repeated) else repeat(
-        found, protocol, check=check, always=always, others=others
+        loaded, protocol, check=check, always=always, others=others
     )  # fmt: skip
     end = run.broken_at or run.step
-    first = {one.node: place for place, one in reversed([*enumerate(run.steps, 1)])}
+    first = {recorded.node: number for number, recorded in reversed([*enumerate(run.steps, 1)])}
     begins = [max(*first.values(), end - BEFORE)] if step is None else [step]
-    whole = all(run.steps[place - 1].kind == BEGUN for place in first.values())
+    whole = all(run.steps[number - 1].kind == BEGUN for number in first.values())
     if step is None and whole and end <= POSITIONS_MAX // 2:
         begins.insert(0, 0)
     for begin in begins:
         start = run.at(begin) if begin else None
-        setting = setup(
-            protocol, len(found.nodes), ask=asks_of_recording(found, run.steps[begin:]), check=check, others=others,
-            channels=found.channels, start=None if start is None else start.cluster,
+        config = setup(
+            protocol, len(loaded.nodes), ask=asks_of_recording(loaded, run.steps[begin:]), check=check, others=others,
+            channels=loaded.channels, start=None if start is None else start.cluster,
         )  # fmt: skip
-        player = game_of(setting, always)
+        player = game_of(config, always)
         try:
-            take_recorded(player.game, run.steps[begin:end], found.asked)
+            take_recorded(player.game, run.steps[begin:end], loaded.asked)
             note = ""
         except BadRequest as error:
             note = f"From here on, this run depends on more than its messages: {error.message}"
@@ -279,9 +281,9 @@ def play_recording(
     return player
 
 
-def _asked(found: Setup) -> dict[str, list[Any]]:
-    """The first requests: a failure seldom needs more, and the others make the search long."""
-    clients = [asks for asks in found.asks if asks][: SEARCHED if len(found.names) <= SEARCHED else SEARCHED - 1]
+def _first_requests(config: Setup) -> dict[str, list[Any]]:
+    """Return the first few requests of the first few clients. Violations rarely need more, and more slow the search."""
+    clients = [asks for asks in config.asks if asks][: SEARCHED if len(config.names) <= SEARCHED else SEARCHED - 1]
     return {asks[0].client: [(ask.kind, *ask.args) for ask in asks[:SEARCHED]] for asks in clients}
 
 
@@ -300,18 +302,19 @@ def play(
     run: Any = None,
     step: int | None = None,
 ) -> Player:
-    """Be the network: choose which message arrives next, lose it, double it, let nodes crash, go back, branch.
+    """Open a game in which you are the network: deliver, drop or duplicate messages, crash nodes, go back and branch.
 
         gs.play(Turn, 3)
 
-    ``ask``: the requests of a client at each node, as for :func:`gostore.explore`; by default those that the class
-    answers. ``check`` and ``always``: what must never happen, as there; a class that answers "enter" and "leave" is
-    checked as a lock. ``timers`` and ``crashes``: how often timers may expire and nodes may lose their power.
-    ``token``: begin with the failure that :func:`gostore.explore` has found. ``run``: begin with the failure of a
-    simulated cluster, in as few of its steps as are enough; its clients and its number of nodes are taken over.
+    ``ask`` gives the requests of each node's client, as for :func:`gostore.explore`; the default is the requests that
+    the class handles. ``check`` and ``always`` give the safety properties, also as there; a class that handles "enter"
+    and "leave" is checked as a lock. ``timers`` and ``crashes`` limit the number of timer expiries and power failures.
 
-    ``gs.play("run.gsrec", Turn)`` opens a recording at its failure; see :func:`gostore.replay`. ``step``: the recorded
-    step with which the game begins.
+    ``token`` loads a counterexample that :func:`gostore.explore` has found. ``run`` loads the violation of a simulated
+    cluster, reduced to the steps that it needs; the game takes its clients and its number of nodes from that run.
+
+    ``gs.play("run.gsrec", Turn)`` opens a recording at its violation; see :func:`gostore.replay`. ``step`` is the
+    recorded step at which the game starts.
 
     Raises :class:`ConfigError`, :class:`BadRequest` and :class:`PolicyError`.
     """
@@ -327,10 +330,10 @@ def play(
     if ask is None and type(nodes) is int:
         ask = {f"n{number}": kinds * ROUNDS for number in range(1, nodes + 1)} if kinds else None
         check = check or (model_of(kinds) if always is None else None)
-    found = setup(program, nodes, ask=ask, check=check, others=others, channels=channels)
-    player = game_of(found, always, timers=timers, crashes=crashes)
+    config = setup(program, nodes, ask=ask, check=check, others=others, channels=channels)
+    player = game_of(config, always, timers=timers, crashes=crashes)
     if run is not None:
-        game = Game(found, player.budget, always)
+        game = Game(config, player.budget, always)
         try:
             game.load(steps_of_run(run))
         except BadRequest as error:

@@ -1,7 +1,7 @@
-"""A simulated run, or a recorded one, as the steps of a game, so that a failure can be played.
+"""Converts a simulated or recorded run to the steps of a game, so that its violation can be played.
 
-What matters is which message arrived next, and which client asked next. Runs in which timers expired, nodes failed or
-had different classes cannot be taken over, as their events do not say enough.
+A game needs the order of message deliveries and client requests. A simulated run cannot be converted from its events if
+timers expired, nodes failed or nodes ran different classes, because the events lack the details.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from gostore.recordings.recording import Asked, RecordedStep, Recording
 
 
 def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
-    """The requests of each client of a run, as ``ask`` takes them."""
+    """Return the requests of each client of a run, in the format of the ``ask`` argument."""
     asks: dict[str, list[Any]] = {}
     for operation in cluster.history:
         asks.setdefault(str(operation.process), []).append((operation.kind, *operation.argument["args"]))
@@ -27,7 +27,7 @@ def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
 
 
 def steps_of_run(cluster: Any) -> list[Told]:
-    """What happened in a run, up to its end. Raises :class:`BadRequest` for one that cannot be played."""
+    """Return a run's deliveries and requests as game steps. Raises :class:`BadRequest` if a node was restarted."""
     names = list(cluster.nodes)
     clients = list(asks_of_run(cluster))
     client_of = {operation.id: clients.index(str(operation.process)) for operation in cluster.history}
@@ -36,15 +36,15 @@ def steps_of_run(cluster: Any) -> list[Told]:
         if event.kind == "node_started" and event.data["incarnation"] > 1:
             raise BadRequest("a node was started again in it")
         if event.kind == "recv":
-            sender, place = names.index(event.data["from"]), event.data["message"] - 1
-            steps.append(("message", names.index(event.node), [sender, place], 0))
+            sender, index = names.index(event.data["from"]), event.data["message"] - 1
+            steps.append(("message", names.index(event.node), [sender, index], 0))
         elif event.kind == "request":
             steps.append(("request", names.index(event.node), client_of[event.data["operation"]], 0))
     return steps
 
 
 def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> dict[str, list[Any]]:
-    """What each client asks in these steps."""
+    """Return the requests that each client sends in the recorded ``steps``, in the format of the ``ask`` argument."""
     asks: dict[str, list[Any]] = {}
     for step in steps:
         if step.kind == REQUEST and step.what[1] < len(recording.asked):
@@ -54,9 +54,9 @@ def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> di
 
 
 def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequence[Asked]) -> None:
-    """Take the steps of a recording in a game, until it is broken. ``operations``: its requests, by their numbers.
+    """Take the steps of a recording in ``game``, stopping at the first violation.
 
-    Raises :class:`BadRequest` for a step that does not fit.
+    ``operations`` lists the recording's requests by number. Raises :class:`BadRequest` for a step that does not fit.
     """
     clients = [asks[0].client if asks else "" for asks in game.found.asks]
     left = Counter((step.node, *step.what[:2]) for step in steps if step.kind == MESSAGE)
@@ -72,27 +72,27 @@ def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequenc
                 sender = game.names.index(step.what[0])
                 key = (step.node, *step.what[:2])
                 left[key] -= 1
-                place = _place(game, sender, node, step.what[2], arrived)
+                index = _message_index(game, sender, node, step.what[2], arrived)
                 if not left[key]:
-                    arrived.add((sender, place))
-                game.take(("double" if left[key] else "message", node, [sender, place], 0))
+                    arrived.add((sender, index))
+                game.take(("double" if left[key] else "message", node, [sender, index], 0))
             case 2:  # TIMER
                 timers = game.now.walk.rules.nodes.states[game.now.walk.world.nodes[node]].timers
-                places = [place for place, (name, _) in enumerate(timers) if key_of_timer(name) == step.what[0]]
-                if not places:
+                indexes = [index for index, (name, _) in enumerate(timers) if key_of_timer(name) == step.what[0]]
+                if not indexes:
                     raise BadRequest(f"{step.node} has no such timer here")
-                game.take(("timer", node, places[0], 0))
+                game.take(("timer", node, indexes[0], 0))
             case 3:  # REQUEST
                 client = operations[step.what[1]].process
                 if client in clients:
                     game.take(("request", node, clients.index(client), 0))
 
 
-def _place(game: Game, sender: int, to: int, data: bytes, arrived: set[tuple[int, int]]) -> int:
-    """Which of the sender's messages this is."""
+def _message_index(game: Game, sender: int, to: int, data: bytes, arrived: set[tuple[int, int]]) -> int:
+    """Return the index, among the sender's messages, of the first undelivered one with this receiver and content."""
     walk = game.now.walk
-    for place, number in enumerate(walk.sent[sender]):
+    for index, number in enumerate(walk.sent[sender]):
         message = walk.rules.nodes.messages[number]
-        if (message.to, message.data) == (to, data) and (sender, place) not in arrived:
-            return place
+        if (message.to, message.data) == (to, data) and (sender, index) not in arrived:
+            return index
     raise BadRequest(f'{game.names[sender]} does not send "{text_of(unpack(data))}" here')

@@ -1,4 +1,4 @@
-"""Which requests a protocol class answers, read from its text: what a player can ask without naming it."""
+"""Finds in a protocol's source the kinds of request that it handles, so that a game can offer them by default."""
 
 from __future__ import annotations
 
@@ -13,19 +13,22 @@ ROUNDS: Final = 3
 
 
 def requests_in(source: str) -> list[str]:
-    """The texts that the class compares ``request.kind`` with, in their order; "leave" belongs to "enter"."""
-    found: dict[str, None] = {}
+    """Return the strings with which ``source`` compares ``request.kind``.
+
+    If one half of a pair such as "enter" and "leave" occurs, both halves are returned first.
+    """
+    kinds: dict[str, None] = {}
     for node in ast.walk(ast.parse(source)):
         match node:
             case ast.Compare(left=ast.Attribute(attr="kind"), comparators=compared):
-                found |= dict.fromkeys(_texts_in(compared))
+                kinds |= dict.fromkeys(_texts_in(compared))
             case ast.Match(subject=ast.Attribute(attr="kind"), cases=cases):
-                found |= dict.fromkeys(_texts_in(case.pattern for case in cases))
+                kinds |= dict.fromkeys(_texts_in(case.pattern for case in cases))
     for first, second in PAIRS.items():
-        if first in found or second in found:
-            others = [kind for kind in found if kind not in (first, second)]
+        if first in kinds or second in kinds:
+            others = [kind for kind in kinds if kind not in (first, second)]
             return [first, second, *others]
-    return list(found)
+    return list(kinds)
 
 
 def _texts_in(parts: Iterable[ast.AST]) -> Iterator[str]:
@@ -37,5 +40,5 @@ def _texts_in(parts: Iterable[ast.AST]) -> Iterator[str]:
 
 
 def model_of(kinds: list[str]) -> str | None:
-    """The check that fits these requests, if it is plain: a lock."""
+    """Return the check that evidently fits these kinds of request: "lock" for enter and leave, otherwise None."""
     return "lock" if kinds and ENTER & set(kinds) and set(kinds) <= ENTER | LEAVE else None

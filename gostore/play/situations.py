@@ -1,8 +1,8 @@
-"""Why did it pass? Which situations occurred in the runs that a check has found right, and which never did.
+"""Measures fault coverage: which situations occurred in the runs that passed a check, and which never did.
 
-A class that forgets its vote passes every run in which no power fails. So the situations that the classical mistakes
-need are counted: each from what was recorded, such as arrivals, power cuts and requests that overlap. What never
-happened proves nothing about the class, and :mod:`gostore.play.happen` makes it happen.
+A class that forgets its vote passes every run without a power failure. This module therefore counts the situations that
+common bugs need in order to show, using recorded events such as deliveries, crashes and overlapping requests. A run
+proves nothing about a situation that never occurred; :mod:`gostore.play.happen` can produce it.
 """
 
 from __future__ import annotations
@@ -30,19 +30,19 @@ SITUATIONS: Final = (OVERLAP, INSIDE, CROSSED, OVERTAKEN, TWICE, LOST, RESTARTED
 
 @dataclass(slots=True)
 class Facts:
-    """Reads the events of one run, in the order of time, and counts the situations in ``found``."""
+    """Counts the situations in one run: :meth:`read` takes its events in time order and updates ``found``."""
 
     found: Counter[str] = field(default_factory=Counter)
     asked: bool = False
-    """Whether clients ask anything at all."""
+    """Whether any client sent a request."""
     locks: bool = False
-    """Whether they ask to enter."""
+    """Whether any client asked to acquire a lock."""
     saves: bool = False
     _waiting: dict[int, str] = field(default_factory=dict)
     _inside: set[str] = field(default_factory=set)
     _lives: dict[str, int] = field(default_factory=dict)
     _sent: dict[tuple[str, int], tuple[int, str]] = field(default_factory=dict)
-    """Sender and number of a message -> the life of its sender, and to whom it went."""
+    """Maps (sender, message number) to the sender's incarnation and the receiver."""
     _under_way: dict[tuple[str, str], set[int]] = field(default_factory=dict)
     _arrived: set[tuple[str, int, int]] = field(default_factory=set)
     _latest: dict[tuple[str, str, int], int] = field(default_factory=dict)
@@ -112,7 +112,7 @@ class Facts:
         self._latest[sender, to, life] = max(latest, number)
 
     def possible(self, channels: str) -> list[str]:
-        """What can happen at all to a class like this one."""
+        """Return the situations that can occur at all, given the protocol's observed behaviour and its channels."""
         never = {
             OVERLAP: not self.asked,
             INSIDE: not self.locks,
