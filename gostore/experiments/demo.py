@@ -1,4 +1,4 @@
-"""The main job, without a browser: store a real directory tree, kill a node, recover, verify every byte."""
+"""The end-to-end demo (``gostore demo``): store a real directory tree, kill a node, recover, and verify every byte."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ ROOT = "/demo"
 Progress = Callable[[str], None]
 
 FILES_IN_FLIGHT_MAX = 32
-"""Files read at a time, each as a whole."""
+"""The maximum number of files that are read concurrently during verification. Each is held in memory as a whole."""
 
 RECOVERY_TIMEOUT_S = 300.0
 
 
 @dataclass(frozen=True, slots=True)
 class DemoResult:
-    """The figures of ``gostore demo --json``. Times in seconds, ``bytes`` before replication."""
+    """The measurements that ``gostore demo --json`` prints. Times are in seconds; ``bytes`` excludes replication."""
 
     nodes: int
     ready_s: float
@@ -46,34 +46,37 @@ class DemoResult:
 
 
 def standard_library() -> Path:
-    """The running Python's standard library: thousands of real files, a third of them under 4 KiB."""
+    """Return the directory of Python's standard library, as test data: thousands of files, a third under 4 KiB."""
     return Path(sysconfig.get_path("stdlib"))
 
 
 def real_files(root: Path) -> list[tuple[str, Path]]:
-    """(path below ``root``, file) of every regular file, sorted; caches and installed packages are left out.
+    """List the regular files below ``root`` in sorted order, as (relative path, full path).
 
-    Raises :class:`ConfigError` when there is nothing to store.
+    Caches and installed packages are skipped. Raises :class:`ConfigError` if there is nothing to store.
     """
     if not root.is_dir():
         raise ConfigError(f"path = {str(root)!r}: not a directory; name a directory tree to store")
-    found = []
+    files = []
     for folder, folders, names in os.walk(root):
         folders[:] = sorted(name for name in folders if name not in ("__pycache__", "site-packages", "dist-packages"))
         for name in sorted(names):
             file = Path(folder, name)
             if file.is_file() and not file.is_symlink():
-                found.append((str(file.relative_to(root)), file))
-    if not found:
+                files.append((str(file.relative_to(root)), file))
+    if not files:
         raise ConfigError(f"path = {str(root)!r}: holds no files; name a directory tree to store")
-    return found
+    return files
 
 
 async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | None, progress: Progress) -> DemoResult:
-    """Store, kill, recover, verify. ``kill``: a node's name; None: the one that holds the most chunks."""
+    """Store ``files``, kill a node, wait for the cluster to recover, and verify the contents.
+
+    ``kill`` names the node to kill; None selects the node that holds the most chunks.
+    """
     sums: dict[str, str] = {}
     sizes = 0
-    begun = time.monotonic()
+    started_s = time.monotonic()
 
     def contents() -> Iterator[tuple[str, bytes]]:
         nonlocal sizes
@@ -85,20 +88,20 @@ async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | No
 
     await cluster.fs.mkdir_many(dict.fromkeys(f"{ROOT}/{below}".rpartition("/")[0] for below, _ in files))
     await cluster.fs.write_many(contents())
-    written_s = time.monotonic() - begun
+    written_s = time.monotonic() - started_s
     progress(f"stored {len(sums)} files, {sizes / 1e6:.1f} MB, in {written_s:.1f} s")
 
     victim = kill or await _fullest(cluster)
-    begun = time.monotonic()
+    started_s = time.monotonic()
     await cluster.nodes[victim].kill()
     progress(f"killed {victim}")
     await cluster.wait_settled(timeout_s=RECOVERY_TIMEOUT_S)
-    recovered_s = time.monotonic() - begun
+    recovered_s = time.monotonic() - started_s
     progress(f"recovered in {recovered_s:.1f} s: everything has its copies again")
 
-    begun = time.monotonic()
+    started_s = time.monotonic()
     lost, corrupt = await _verify(cluster, sums)
-    read_s = time.monotonic() - begun
+    read_s = time.monotonic() - started_s
     check = await cluster.fs.check()
     progress(f"read back {len(sums)} files in {read_s:.1f} s")
     return DemoResult(
@@ -114,7 +117,7 @@ async def _fullest(cluster: Testbed) -> str:
 
 
 async def _verify(cluster: Testbed, sums: dict[str, str]) -> tuple[int, int]:
-    """(files that cannot be read, files whose bytes differ), each read through the cluster anew."""
+    """Read every file back from the cluster, and return the numbers of lost files and of corrupt files."""
     lost = corrupt = 0
     in_flight = asyncio.Semaphore(FILES_IN_FLIGHT_MAX)
 

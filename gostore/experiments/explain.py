@@ -1,4 +1,4 @@
-"""What a failing run gets: a smaller schedule, a token, and the space-time diagram of what led to the violation."""
+"""Builds the report for a failing run: a minimised fault schedule, a replay token, and a diagram of the causes."""
 
 from __future__ import annotations
 
@@ -18,9 +18,11 @@ GLANCE_EVENTS: Final = 30
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """``steps`` are enough for the failure; ``before``: how many the seed drew. ``event``: index of the violation.
+    """The report on a failing simulated run.
 
-    ``glance`` is the end of ``diagram``, for a terminal.
+    ``steps`` is the minimised fault schedule that still causes the failure, and ``before`` is the length of the
+    original schedule. ``event`` is the index of the event at which the violation occurs. ``glance`` is the end of
+    ``diagram``, short enough for a terminal.
     """
 
     token: Token
@@ -35,7 +37,7 @@ class Explanation:
     def text(self) -> str:
         lines = [f"{len(self.steps)} of {self.before} faults are enough:", *(f"    {step}" for step in self.steps)]
         if self.event is not None:
-            lines.append(f"the promise breaks at event {self.event:,}: look there with --at {self.event}")
+            lines.append(f"the violation occurs at event {self.event:,}: look there with --at {self.event}")
         return "\n".join([*lines, "", self.glance.text(), ""])
 
     def to_dict(self) -> dict[str, Any]:
@@ -50,7 +52,7 @@ class Explanation:
         }
 
     def save(self, folder: Path) -> list[Path]:
-        """Write the token, the diagram and the journal in each of its forms; the files."""
+        """Write the token, the diagram and the journal in each export format to ``folder``; return the paths."""
         folder.mkdir(parents=True, exist_ok=True)
         files = {
             "token.txt": f"{self.token}\n",
@@ -66,7 +68,7 @@ class Explanation:
 
 
 def explain(token: Token, *, tries_max: int = 64, progress: Callable[[str], None] = lambda text: None) -> Explanation:
-    """Make the schedule of a token's run smaller, for at most ``tries_max`` runs, and explain what is left."""
+    """Minimise the fault schedule of a token's run in at most ``tries_max`` runs, and return the report on it."""
     again = Replay(token)
     run = again.run
     before = len(run.schedule)

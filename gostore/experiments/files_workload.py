@@ -1,17 +1,20 @@
-"""Simulated load of the file operations, under faults, and its judge: no acknowledged file is lost, none is wrong.
+"""A simulated file-system workload under faults, which checks that no acknowledged file is lost or corrupted.
 
-Clients own *documents*: each changes its own in place, restores and prunes their versions, and moves and copies them
-between directories that others create, rename and remove at the same time. And all append lines to the same *logs*. So
-it is known at any time what a document may hold and where it may be: one possibility, or several after an operation
-whose outcome is unknown (then it is not used any more, as the operation may still happen). Meanwhile nodes lose
-power, one disk is full for a while, and one flips bits in the chunks that it holds. At the end, on the healed cluster:
+Each client owns some *documents*. It modifies them in place, restores and prunes their versions, and moves and copies
+them between directories that other clients concurrently create, rename and remove. All clients also append lines to
+shared *logs*. The possible contents and paths of each document are therefore always known. Normally there is one
+possibility. After an operation with an unknown outcome there are several, and the document is no longer used, because
+the operation may still take effect.
+
+Meanwhile nodes lose power, one disk is full for a while, and one disk flips bits in its chunks. At the end, the healed
+cluster must satisfy these properties:
 
 * each document is at exactly one of its possible paths, with one of its possible contents;
-* a log has each acknowledged line once, each doubtful one at most once, and no other;
+* a log has each acknowledged line once, each line with an unknown outcome at most once, and no other line;
 * scrubbing has found the damaged chunks, and every copy is intact;
 * nothing is left over: no orphaned chunk, no intent, no dangling entry.
 
-:mod:`.files_soak` runs many seeds.
+:mod:`gostore.experiments.files_soak` runs this workload for many seeds.
 """
 
 from __future__ import annotations
@@ -38,17 +41,17 @@ SIZES: Final = (10, 3_000, 9_000, 30_000)
 CHUNK_SIZE_BYTES: Final = 4096
 SETTLE_S: Final = 60.0
 CALL_S: Final = 20.0
-"""Deadline of one operation."""
+"""The timeout of one file operation, in seconds."""
 DAMAGES: Final = 4
-"""Chunks of one run in which a bit flips."""
+"""The maximum number of chunks in which a bit is flipped during one run."""
 DARK_S: Final = (0.1, 2.0)
-"""How long a node is without power."""
+"""The range, in seconds, of the random time for which a node stays without power."""
 KEEP: Final = 2
-"""Former versions that a document keeps."""
+"""The number of previous versions that are kept for each document."""
 SHARDS: Final = 4
-"""Of db: enough for transactions across several, and a third of the work of the default."""
+"""The number of database shards: enough for cross-shard transactions, at a third of the default's cost."""
 CALLBACKS_MAX: Final = 2_000_000
-"""Of one run, which needs about a tenth at most; a run that goes round in circles ends here."""
+"""The limit on callbacks in one run, which ends a livelock. A normal run needs at most about a tenth of it."""
 
 T = TypeVar("T")
 
@@ -57,27 +60,36 @@ _CHUNK: Final = re.compile(r"(^|/)blobs/[0-9a-f]{2}/[0-9a-f]{64}$")
 
 @dataclass(slots=True)
 class Document:
-    """``content``: None while there is none. ``frozen``: an operation of unknown outcome may still change it."""
+    """The expected state of one file: its possible ``paths`` and possible ``contents``.
+
+    A content of None means that the file does not exist. ``frozen`` marks a document that is no longer used, usually
+    because an operation with an unknown outcome may still change it.
+    """
 
     paths: list[str]
     contents: list[bytes | None]
     past: list[bytes] = field(default_factory=list)
-    """Former contents, newest first."""
+    """The contents of the document's previous versions, newest first."""
     frozen: bool = False
 
 
 @dataclass(slots=True)
 class Log:
+    """The expected lines of a shared log file: acknowledged (``sure``) and with an unknown outcome (``doubtful``)."""
+
     sure: dict[str, None] = field(default_factory=dict)
     doubtful: dict[str, None] = field(default_factory=dict)
 
 
 async def _nothing() -> None:
-    """A stand-in for an operation that has already been performed."""
+    """Do nothing, as a placeholder for an operation that has already been performed."""
 
 
 class FilesWorkload:
-    """``wrong``: promises that were broken, as text. ``done``: operations that were acknowledged, by kind."""
+    """Concurrent clients that perform random file operations, and track the results to expect.
+
+    ``wrong`` collects a description of each violation. ``done`` counts the acknowledged operations by kind.
+    """
 
     def __init__(self, cluster: SimCluster, rng: random.Random) -> None:
         self._fs = cluster.fs
@@ -89,7 +101,7 @@ class FilesWorkload:
         self.done: dict[str, int] = {}
 
     async def run(self, seconds: float) -> None:
-        """All clients at work for ``seconds``."""
+        """Run all clients concurrently for ``seconds``."""
         stop_s = asyncio.get_running_loop().time() + seconds
         async with asyncio.TaskGroup() as group:
             for _ in range(CLIENTS):
@@ -125,7 +137,7 @@ class FilesWorkload:
         return f"{self._unique()}:".encode().ljust(self._rng.choice(SIZES), b".")
 
     async def _try(self, kind: str, call: Coroutine[Any, Any, Any]) -> bool | None:
-        """Whether it happened; None: unknown."""
+        """Await ``call``; return True if it succeeded, False if it certainly had no effect, and None if unknown."""
         try:
             async with asyncio.timeout(CALL_S):
                 await call
@@ -139,11 +151,11 @@ class FilesWorkload:
     # documents
 
     async def _change(self, kind: str, document: Document, content: bytes, call: Coroutine[Any, Any, Any]) -> None:
-        """An operation after which the document holds ``content``."""
+        """Run a ``call`` that should set the document to ``content``, and update the expected state by its outcome."""
         happened = await self._try(kind, call)
         if happened:
-            former = document.contents[0]
-            document.past = [former, *document.past][:KEEP] if former is not None else []
+            previous = document.contents[0]
+            document.past = [previous, *document.past][:KEEP] if previous is not None else []
             document.contents = [content]
         elif happened is None:
             document.contents.append(content)
@@ -158,19 +170,19 @@ class FilesWorkload:
         document.frozen = document.frozen or document.contents == [None]
 
     async def _together(self, own: list[Document], document: Document) -> None:
-        """Write a document, others in its directory, and new files, in one call."""
+        """Write a document, the client's other documents in its directory, and some new files in one batched call."""
         folder = document.paths[0].rpartition("/")[0]
-        known = [one for one in own if not one.frozen and one.paths[0].rpartition("/")[0] == folder]
+        existing = [target for target in own if not target.frozen and target.paths[0].rpartition("/")[0] == folder]
         new = [Document([f"{folder}/d{self._unique()}"], [None]) for _ in range(self._rng.randrange(1, 4))]
         self.documents += new
-        files = [(one, self._bytes()) for one in known + new]
-        happened = await self._try("together", self._fs.write_many([(one.paths[0], text) for one, text in files]))
-        for one, content in files:
+        files = [(target, self._bytes()) for target in existing + new]
+        happened = await self._try("together", self._fs.write_many([(target.paths[0], text) for target, text in files]))
+        for target, content in files:
             if happened:
-                await self._change("write", one, content, _nothing())
-            else:  # some may have been written one by one
-                one.contents.append(content)
-                one.frozen = True
+                await self._change("write", target, content, _nothing())
+            else:  # the batch may have been partly applied, file by file
+                target.contents.append(content)
+                target.frozen = True
 
     async def _patch(self, _: list[Document], document: Document) -> None:
         old, new = document.contents[0] or b"", self._bytes()
@@ -207,29 +219,32 @@ class FilesWorkload:
             self.wrong.append(f"{document.paths[0]} holds {content[:20]!r}..., not what was written last")
 
     async def _look(self, document: Document, call: Coroutine[Any, Any, T]) -> T | None:
-        """What a reading call returns; None when it could not be answered, which faults excuse."""
+        """Return the result of a read, or None if it failed.
+
+        Faults excuse a timeout or unavailability, but a missing or corrupt file is recorded as a violation.
+        """
         try:
             async with asyncio.timeout(CALL_S):
-                answer = await call
+                result = await call
         except (NotFound, Corrupt, Conflict) as error:
             self.wrong.append(f"{document.paths[0]} was acknowledged, and a read says: {error.message}")
             return None
         except (GoStoreError, TimeoutError):
             return None
         self.done["read"] = self.done.get("read", 0) + 1
-        return answer
+        return result
 
     async def _restore(self, _: list[Document], document: Document) -> None:
-        """Read a former version, and make it the newest again."""
+        """Check a previous version of the document, and restore it as the newest version."""
         path = document.paths[0]
-        kept = await self._look(document, self._fs.versions(path))
-        if kept is None:
+        versions = await self._look(document, self._fs.versions(path))
+        if versions is None:
             return
-        if len(kept) != 1 + len(document.past):
-            self.wrong.append(f"{path} has {len(kept) - 1} former versions, not {len(document.past)}")
+        if len(versions) != 1 + len(document.past):
+            self.wrong.append(f"{path} has {len(versions) - 1} former versions, not {len(document.past)}")
         elif document.past:
             index = self._rng.randrange(len(document.past))
-            version, expected = kept[1 + index]["version"], document.past[index]
+            version, expected = versions[1 + index]["version"], document.past[index]
             content = await self._look(document, self._fs.read(path, version=version))
             if content is not None and content != expected:
                 self.wrong.append(f"version {version} of {path} holds {content[:20]!r}..., not what was written then")
@@ -255,7 +270,7 @@ class FilesWorkload:
             log.sure[line] = None
 
     async def _folders(self) -> None:
-        """Directories are created, renamed and deleted, without files that count."""
+        """Create, rename or delete a random directory. The files that this involves are not checked."""
         one, other = (f"/work/{self._rng.randrange(FOLDERS)}" for _ in range(2))
         kind = self._rng.choice(("rename", "remove", "make"))
         name = f"{one}/sub{self._rng.randrange(3)}"
@@ -280,19 +295,19 @@ class FilesWorkload:
         except (NotEmpty, NotFound, Conflict):
             return
 
-    # the end
+    # the final check
 
     async def judge(self) -> None:
-        """Read everything once more on the healed, idle cluster. Raises what a read raises."""
+        """Read every document and log on the healed, idle cluster, and record violations. Read errors propagate."""
         for document in self.documents:
-            found = [(path, content) for path in document.paths if (content := await self._content(path)) is not None]
+            copies = [(path, content) for path in document.paths if (content := await self._content(path)) is not None]
             possible = f"{len(document.contents)} possible contents at {' or '.join(document.paths)}"
-            if not found and None not in document.contents:
+            if not copies and None not in document.contents:
                 self.wrong.append(f"a file is lost: {possible}, and nothing is there")
-            elif len(found) > 1:
-                self.wrong.append(f"a file that was moved is at {' and '.join(path for path, _ in found)}")
-            elif found and found[0][1] not in document.contents:
-                self.wrong.append(f"{found[0][0]} holds {found[0][1][:20]!r}..., none of {possible}")
+            elif len(copies) > 1:
+                self.wrong.append(f"a file that was moved is at {' and '.join(path for path, _ in copies)}")
+            elif copies and copies[0][1] not in document.contents:
+                self.wrong.append(f"{copies[0][0]} holds {copies[0][1][:20]!r}..., none of {possible}")
         for number, log in enumerate(self.logs):
             text = (await self._content(f"/logs/{number}") or b"").decode()
             lines = [line for line in text.replace("-", "").split(";") if line]
@@ -315,14 +330,16 @@ class FilesWorkload:
 def run_files(
     seed: int, *, nodes: int = 5, seconds: float = 20.0, profile: str = "promised", disks: bool = True
 ) -> FilesWorkload:
-    """One simulated run; what was broken is in ``wrong``.
+    """Simulate one run of the file workload, and return the workload; its ``wrong`` lists the violations.
 
-    ``profile``: of faults, as in ``gostore sim``, or ``power``: one node after the other loses power. ``disks``: one is
-    also full for a while, and one damages chunks.
+    ``profile`` is a fault profile as in ``gostore sim``, or ``power``, in which one node at a time loses power. With
+    ``disks``, one disk is also full for a while, and one corrupts chunks.
     """
     names = [f"n{number}" for number in range(1, nodes + 1)]
-    chance = random.Random(f"nemesis {seed}")
-    schedule = _power_cuts(chance, names, seconds) if profile == "power" else draw(chance, names, seconds, profile)
+    fault_rng = random.Random(f"nemesis {seed}")
+    schedule = (
+        _power_cuts(fault_rng, names, seconds) if profile == "power" else draw(fault_rng, names, seconds, profile)
+    )
     rng = random.Random(f"files {seed}")
     cluster = simulate(
         nodes, seed=seed, callbacks_max=CALLBACKS_MAX, db={"shards": SHARDS},
@@ -338,7 +355,7 @@ def run_files(
             if disks:
                 group.create_task(_fill_a_disk(cluster, rng, seconds, schedule))
                 group.create_task(_damage_chunks(cluster, rng, seconds, workload.done))
-        for name in names:  # one whose log found no room has ended, or is about to
+        for name in names:  # a node whose log hit a full disk has shut down, or is about to
             if not cluster.life_of(name).alive or cluster.sim.node(name).env.on_fatal is None:
                 await cluster.faults.restart(name)
         await cluster.wait_settled(SETTLE_S)
@@ -369,13 +386,16 @@ def _power_cuts(rng: random.Random, names: list[str], seconds: float) -> list[St
 
 
 async def _fill_a_disk(cluster: SimCluster, rng: random.Random, seconds: float, schedule: Sequence[Step]) -> None:
-    """Only of a node that does not restart meanwhile, as it could not open its log without free space."""
+    """Make one node's disk full for a random period.
+
+    The node is one that does not restart during that period, because it could not open its log without free space.
+    """
     at_s, lasts_s = rng.uniform(0, seconds / 2), rng.uniform(0.5, seconds / 4)
-    back = {step.arguments.get("node") for step in schedule if at_s <= step.until_s <= at_s + lasts_s}
-    able = [name for name in cluster.nodes if name not in back]
-    if not able:
+    restarting = {step.arguments.get("node") for step in schedule if at_s <= step.until_s <= at_s + lasts_s}
+    candidates = [name for name in cluster.nodes if name not in restarting]
+    if not candidates:
         return
-    node = rng.choice(able)
+    node = rng.choice(candidates)
     await asyncio.sleep(at_s)
     try:
         await cluster.faults.full_disk(node, rng.randrange(50_000))
@@ -385,14 +405,17 @@ async def _fill_a_disk(cluster: SimCluster, rng: random.Random, seconds: float, 
 
 
 async def _damage_chunks(cluster: SimCluster, rng: random.Random, seconds: float, done: dict[str, int]) -> None:
-    """Of one node only, and never the last intact copy: others may be on a disk that was lost, or full."""
+    """Flip bits in random chunks on one node.
+
+    The last intact copy of a chunk is never damaged; the other copies may have been on a lost or full disk.
+    """
     node = rng.choice(list(cluster.nodes))
     others = [cluster.sim.node(name).disk for name in cluster.nodes if name != node]
     for _ in range(DAMAGES):
         await asyncio.sleep(seconds / DAMAGES)
-        elsewhere = set[str]().union(*map(intact_chunks, others))
+        intact_elsewhere = set[str]().union(*map(intact_chunks, others))
         files = cluster.sim.node(node).disk.files()
-        chunks = [file for file in files if _CHUNK.search(file) and file.rpartition("/")[2] in elsewhere]
+        chunks = [file for file in files if _CHUNK.search(file) and file.rpartition("/")[2] in intact_elsewhere]
         if chunks:
             await cluster.faults.corrupt(node, rng.choice(chunks))
             done["damaged"] = done.get("damaged", 0) + 1

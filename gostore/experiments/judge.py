@@ -1,9 +1,9 @@
-"""What is checked of a simulated run, and the marks that tell how much happened in it.
+"""The correctness checks of a simulated run, and the coverage counters that show how much the run exercised.
 
-There are two kinds of checks. :func:`judge` reads what clients were told (histories) and what nodes published (the
-journal). :func:`converge` looks into the nodes, from outside, as a simulated world can: when load and faults are over,
-the replicas of a shard must become equal, to the byte, and nothing may be left of what was under way (locks,
-transactions, suspicions).
+There are two kinds of check. :func:`judge` examines the replies that clients received (the histories) and the events
+that nodes published (the journal). :func:`converge` inspects the nodes' internal state, which a simulation allows:
+after load and faults have stopped, the replicas of each shard must become byte-identical, and no locks, transactions or
+suspicions may remain.
 """
 
 from __future__ import annotations
@@ -38,21 +38,23 @@ if TYPE_CHECKING:
 
 LOOK_S: Final = 0.25
 LOOKS_MAX: Final = 80
-"""How often a settled cluster is looked at, and how far apart, until its replicas must be equal: for 20 virtual
-seconds, several times the longest back-off."""
+"""The number of times that :func:`converge` polls the cluster, :data:`LOOK_S` apart, before it reports a violation.
+
+This gives replicas 20 virtual seconds to become equal, which is several times the longest back-off.
+"""
 
 CUTTING: Final = ("partition", "one_way", "isolate", "pause", "loss", "delay")
-"""Faults after which a member that lives may be taken for dead."""
+"""The kinds of fault that can legitimately cause a live member to be declared offline."""
 
 DISK_ERRORS: Final = ("full_disk", "corrupt")
-"""Faults after which a node rightly ends itself."""
+"""The kinds of disk fault after which a node may legitimately shut itself down."""
 
 DECLARED_S: Final = 12.0
-"""Seconds after the end of a life in which it may be declared, some of them after the next life has begun."""
+"""The seconds after a node stops or starts during which it may still be declared offline, even if it has restarted."""
 
 
 def judge(cluster: SimCluster, run: Run, workload: Workload | None) -> None:
-    """Every check that can be made when a run is over; what it finds goes to ``run.violations`` and ``run.unknown``."""
+    """Run all checks of a finished run's journal and histories, and fill ``run.violations`` and ``run.unknown``."""
     judgement = judge_journal(cluster.events)
     run.violations.extend(str(violation) for violation in judgement.violations)
     run.unknown.extend(judgement.gaps)
@@ -63,15 +65,15 @@ def judge(cluster: SimCluster, run: Run, workload: Workload | None) -> None:
     run.violations.extend(wrongly_declared(cluster.events, run.schedule))
     if workload is not None:
         run.violations.extend(_run_again(cluster.events, workload))
-        told = judge_clients(workload)
-        run.violations.extend(told.violations)
-        run.unknown.extend(told.unknown)
+        client_checks = judge_clients(workload)
+        run.violations.extend(client_checks.violations)
+        run.unknown.extend(client_checks.unknown)
         if run.focus is None:
-            run.focus = told.focus_s
+            run.focus = client_checks.focus_s
 
 
 def defects(cluster: SimCluster) -> Iterator[str]:
-    """Errors in the nodes that no fault explains, whether or not a client noticed."""
+    """Yield each crash or internal error of a node that no injected fault explains, even if no client noticed it."""
     yield from published_defects(cluster.events)
     for name in cluster.nodes:
         if cluster.life_of(name) is Life.CRASHED:
@@ -81,14 +83,14 @@ def defects(cluster: SimCluster) -> Iterator[str]:
 
 
 def published_defects(events: Iterable[Event]) -> Iterator[str]:
-    """Errors in the nodes, and nodes that stopped themselves although their disk was intact."""
+    """Yield each failed task in ``events``, and each node that shut itself down although its disk was intact."""
     excused: dict[str, None] = {}
     for event in events:
         if event.kind == "fault" and event.data["fault"] in DISK_ERRORS:
             excused[event.data["arguments"]["node"]] = None
         elif event.kind == "task_failed":
             if event.node in excused and event.data["error"].startswith(f"{Unavailable.__name__}:"):
-                continue  # its log is full, and the node is about to end
+                continue  # its disk is full, and the node is about to shut down
             yield f"{event.node}: {event.data['task']} failed: {event.data['error']}"
         elif event.kind == "node_stopping" and event.node not in excused:
             yield f"{event.node} ended itself at {event.time_s:.3f} s: {event.data['reason']}"
@@ -96,7 +98,7 @@ def published_defects(events: Iterable[Event]) -> Iterator[str]:
 
 @dataclass(slots=True)
 class Told:
-    """Errors in the answers to clients. ``focus_s``: the time of the first wrong answer."""
+    """The results of checking the replies to clients. ``focus_s`` is the time of the first wrong reply."""
 
     violations: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
@@ -104,42 +106,44 @@ class Told:
 
 
 def judge_clients(workload: Workload) -> Told:
-    """The checks that only need the answers, so they also work for real clusters."""
-    told = Told([*workload.wrong_sums, *_counters(workload)])
-    for what, history in (("registers", workload.registers), ("files", workload.files)):
+    """Check the workload's histories, sums and counters. This needs only replies, so it also works on real clusters."""
+    results = Told([*workload.wrong_sums, *_counters(workload)])
+    for name, history in (("registers", workload.registers), ("files", workload.files)):
         verdict = check_linearizable(history)
         if verdict.verdict is Verdict.NOT:
-            told.violations.append(f"{what}: {verdict.text()}")
-            if told.focus_s is None:
-                told.focus_s = _told_s(verdict)
+            results.violations.append(f"{name}: {verdict.text()}")
+            if results.focus_s is None:
+                results.focus_s = _last_reply_s(verdict)
         elif verdict.verdict is Verdict.UNKNOWN:
-            told.unknown.append(f"{what}: {verdict.text()}")
+            results.unknown.append(f"{name}: {verdict.text()}")
     serializable = check_serializable(workload.transactions(), strict=True)
     if serializable.verdict is Serializable.NOT:
-        told.violations.append(f"cells: {serializable.text()}")
+        results.violations.append(f"cells: {serializable.text()}")
     elif serializable.verdict is Serializable.UNKNOWN:
-        told.unknown.append(f"cells: {serializable.text()}")
-    return told
+        results.unknown.append(f"cells: {serializable.text()}")
+    return results
 
 
-def _told_s(verdict: Linearizability) -> float | None:
-    """The time of the last answer in the first counterexample."""
-    found = next((key.counterexample for key in verdict.keys if key.counterexample is not None), None)
-    if found is None:
+def _last_reply_s(verdict: Linearizability) -> float | None:
+    """Return the time of the last reply in the verdict's first counterexample, or None."""
+    counterexample = next((key.counterexample for key in verdict.keys if key.counterexample is not None), None)
+    if counterexample is None:
         return None
     return max(
-        (operation.returned_s for operation in found.operations if operation.returned_s is not None), default=None
+        (operation.returned_s for operation in counterexample.operations if operation.returned_s is not None),
+        default=None,
     )
 
 
 def wrongly_declared(events: Iterable[Event], schedule: Sequence[Step]) -> list[str]:
-    """Members that were declared offline though they lived, and nothing had cut them off or stopped them.
+    """Return a violation for each member that was declared offline although it was running and reachable.
 
-    Judged only without faults that may do that rightly (:data:`CUTTING`). ``events`` in the order of their times.
+    The check is skipped if the schedule has a fault that could justify this (:data:`CUTTING`). ``events`` must be in
+    time order.
     """
     if any(step.word in CUTTING for step in schedule):
         return []
-    found: dict[str, str] = {}
+    violations: dict[str, str] = {}
     ended_s: dict[str, float] = {}
     for event in events:
         if event.kind == "fault" and event.data["fault"] in ("kill", "power_cut", "restart", "lose_disk"):
@@ -149,13 +153,17 @@ def wrongly_declared(events: Iterable[Event], schedule: Sequence[Step]) -> list[
         if event.kind == "member" and event.data["state"] == "offline":
             member = event.data["member"]
             if event.time_s - ended_s.get(member, -math.inf) > DECLARED_S:
-                what = f"{member} was declared offline at {event.time_s:.3f} s (event {event.seq} of {event.node})"
-                found.setdefault(member, f"only the dead are declared offline: {what}, but had been running")
-    return list(found.values())
+                declaration = (
+                    f"{member} was declared offline at {event.time_s:.3f} s (event {event.seq} of {event.node})"
+                )
+                violations.setdefault(
+                    member, f"only the dead are declared offline: {declaration}, but had been running"
+                )
+    return list(violations.values())
 
 
 def committed_twice(events: Iterable[Event]) -> Iterator[str]:
-    """A write has one commit, however many nodes its client has asked."""
+    """Yield a violation for each file write that was committed twice, as when its client retried at another node."""
     commits: dict[str, int] = {}
     for event in events:
         if event.kind == "fs_write" and not event.data["done_before"]:
@@ -168,16 +176,16 @@ def committed_twice(events: Iterable[Event]) -> Iterator[str]:
 
 
 def _run_again(events: Iterable[Event], workload: Workload) -> Iterator[str]:
-    """A call runs at most once: a file is written at most as often as clients asked for it.
+    """Check at-most-once execution: yield a violation if a file was written more often than clients requested.
 
-    (They ask again only after an error that says that nothing has happened.)
+    Clients retry a call only after an error that guarantees that it had no effect.
     """
-    asked: dict[str, int] = {}
+    requested: dict[str, int] = {}
     for operation in workload.files:
         if operation.kind == "write" and operation.argument is not None:
             path = f"/load/{operation.key}"
-            asked[path] = asked.get(path, 0) + 1
-    # Two nodes to which a client sent the same write may both publish it: it is one commit. One call is its first.
+            requested[path] = requested.get(path, 0) + 1
+    # If a client sent one write to two nodes, both may publish the same commit. Only one call may be the original.
     written: dict[str, dict[tuple[str, int], None]] = {}
     first: dict[str, int] = {}
     for event in events:
@@ -190,12 +198,15 @@ def _run_again(events: Iterable[Event], workload: Workload) -> Iterator[str]:
             if not event.data["done_before"]:
                 written.setdefault(event.data["path"], {})[write, event.data["commit"]] = None
     for path, commits in sorted(written.items()):
-        if len(commits) > asked.get(path, 0):
-            yield f"at most once: {path} was written {len(commits)} times by {asked.get(path, 0)} calls"
+        if len(commits) > requested.get(path, 0):
+            yield f"at most once: {path} was written {len(commits)} times by {requested.get(path, 0)} calls"
 
 
 def _counters(workload: Workload) -> Iterator[str]:
-    """An addition that was acknowledged happened once; one of unknown outcome at most once."""
+    """Yield a violation for each counter whose final value is impossible.
+
+    An acknowledged addition must be applied exactly once, and one with an unknown outcome at most once.
+    """
     for name, counter in workload.counters.items():
         most = counter.added + counter.doubtful
         if counter.final is not None and not counter.added <= counter.final <= most:
@@ -204,25 +215,25 @@ def _counters(workload: Workload) -> Iterator[str]:
 
 
 async def converge(cluster: SimCluster) -> list[str]:
-    """Wait until replicas are equal and nothing is under way; what is still not so after :data:`LOOKS_MAX` looks.
+    """Wait until the replicas are equal and no work is in flight; return the problems left after the last poll.
 
-    Run it inside the world, on a settled cluster without load.
+    It polls at most :data:`LOOKS_MAX` times. Run it inside the simulation, on a settled cluster without load.
     """
     nodes = cluster.running()
     for _ in range(LOOKS_MAX):
-        found = [*_left_over(nodes), *_unequal(nodes), *_damaged(nodes)]
-        # It asks all nodes, so only when the rest is quiet; what clients gave up is still being cleared away then.
-        found = found or await _check_files(cluster)
-        if not found:
+        problems = [*_left_over(nodes), *_unequal(nodes), *_damaged(nodes)]
+        # This check queries all nodes, so it waits for the others to pass. Abandoned writes may still be in cleanup.
+        problems = problems or await _check_files(cluster)
+        if not problems:
             break
         await asyncio.sleep(LOOK_S)
-    return found
+    return problems
 
 
 async def _check_files(cluster: SimCluster) -> list[str]:
     check = await cluster.fs.check()
-    wrong = ("lost", "corrupt", "under_replicated", "orphans", "dangling", "intents")
-    return [f"files: {check[what]} {what.replace('_', ' ')} after quiet" for what in wrong if check[what]]
+    problem_kinds = ("lost", "corrupt", "under_replicated", "orphans", "dangling", "intents")
+    return [f"files: {check[kind]} {kind.replace('_', ' ')} after quiet" for kind in problem_kinds if check[kind]]
 
 
 def _left_over(nodes: dict[str, Node]) -> Iterator[str]:
@@ -242,7 +253,7 @@ def _left_over(nodes: dict[str, Node]) -> Iterator[str]:
 
 
 def _unequal(nodes: dict[str, Node]) -> Iterator[str]:
-    """Replicas are all who hold a shard as primary or backup."""
+    """Yield a violation for each shard whose replicas, primary and backups alike, have different digests."""
     groups: dict[int, dict[str, Shard]] = {}
     for name, node in nodes.items():
         for shard in node.db.replicas:
@@ -255,9 +266,9 @@ def _unequal(nodes: dict[str, Node]) -> Iterator[str]:
 
 
 def _damaged(nodes: dict[str, Node]) -> Iterator[str]:
-    """Every copy of every chunk is read, as a scrub would; a damaged one is healed then."""
+    """Read every copy of every chunk, as a scrub does, and yield those that are damaged. Reading triggers repair."""
     for name, node in nodes.items():
-        for key in node.fs.holder.keys():  # noqa: SIM118  # no mapping
+        for key in node.fs.holder.keys():  # noqa: SIM118  # the holder is not a mapping
             try:
                 if hashlib.sha256(node.fs.holder.get(key)).hexdigest() != key:
                     yield f"chunks: {name} gives bytes for {key} that it does not name"
@@ -266,15 +277,15 @@ def _damaged(nodes: dict[str, Node]) -> Iterator[str]:
 
 
 def coverage(cluster: SimCluster, nemesis: Nemesis, workload: Workload | None) -> dict[str, int]:
-    """Counts of the situations that the run has covered."""
-    marks = {f"fault_{word}": count for word, count in sorted(nemesis.done.items())}
+    """Return counts of the faults, recoveries, elections and operations that occurred in the run."""
+    counts = {f"fault_{word}": count for word, count in sorted(nemesis.done.items())}
     kinds: dict[str, int] = {}
     for event in cluster.events:
         kinds[event.kind] = kinds.get(event.kind, 0) + 1
         if event.kind == "wal_recovered" and event.data["torn_bytes"]:
-            marks["torn_tails"] = marks.get("torn_tails", 0) + 1
+            counts["torn_tails"] = counts.get("torn_tails", 0) + 1
         if event.kind == "repair_done" and event.data["copied"]:
-            marks["repairs"] = marks.get("repairs", 0) + 1
+            counts["repairs"] = counts.get("repairs", 0) + 1
     for kind in (
         "view",
         "master",
@@ -289,5 +300,5 @@ def coverage(cluster: SimCluster, nemesis: Nemesis, workload: Workload | None) -
         "raft_configuration",
         "transaction_recovered",
     ):
-        marks[kind] = kinds.get(kind, 0)
-    return marks | (describe(workload) if workload is not None else {})
+        counts[kind] = kinds.get(kind, 0)
+    return counts | (describe(workload) if workload is not None else {})

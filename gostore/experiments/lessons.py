@@ -1,8 +1,9 @@
-"""What a replication policy does under one schedule of faults, and whether clients get wrong answers: for lessons.
+"""Teaching runs that show whether a replication policy stays linearizable under a given fault schedule.
 
-A small load on a simulated cluster: one client for each node, which asks that node and no other, and writes and reads a
-few registers while the faults happen. That is what :func:`~gostore.experiments.simulation.run_seed` leaves to chance: a
-client that is on the wrong side of a partition, and stays there. One judge: are the registers linearizable?
+The workload is small. Each node of a simulated cluster has one client, which talks only to that node, and writes and
+reads a few registers while the faults occur. This guarantees a case that
+:func:`~gostore.experiments.simulation.run_seed` produces only by chance: a client that stays on the minority side of a
+partition. The only check is whether the registers are linearizable.
 """
 
 from __future__ import annotations
@@ -25,21 +26,21 @@ from gostore.viz.spacetime import SpaceTime, space_time
 
 KEYS: Final = ("w", "x", "y", "z")
 WRITES: Final = 0.4
-"""The share of writes; the others are reads."""
+"""The fraction of operations that are writes; the others are reads."""
 
 PATIENCE_S: Final = 0.8
-"""How long a client waits for an answer. A write may still take effect afterwards."""
+"""The timeout of a client's operation, in seconds. A write that times out may still take effect later."""
 
 SEEDS: Final = 40
-"""Runs that :func:`find` tries at most."""
+"""The default number of seeds that :func:`find` tries."""
 
 PAUSE_S: Final = (0.05, 0.2)
-"""Between two operations of a client."""
+"""The range, in seconds, of the random pause between two operations of a client."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lesson:
-    """One run: the requests with their answers, the verdict, and the events of the cluster."""
+    """The result of one teaching run: the client history, the linearizability verdict, and the cluster's events."""
 
     seed: int
     history: History
@@ -52,56 +53,60 @@ class Lesson:
 
     @property
     def guilty(self) -> tuple[Operation, ...]:
-        """The smallest set of operations that no order explains, of the first register that failed."""
-        found = next((key.counterexample for key in self.verdict.keys if key.counterexample is not None), None)
-        return () if found is None else found.operations
+        """The smallest non-linearizable set of operations on the first register that failed; empty if none failed."""
+        counterexample = next((key.counterexample for key in self.verdict.keys if key.counterexample is not None), None)
+        return () if counterexample is None else counterexample.operations
 
     @property
     def focus(self) -> Event | None:
-        """The message that carried the wrong answer; None if there is none."""
+        """The event in which the client received the wrong reply, or None if there was no such reply."""
         answered = [operation for operation in self.guilty if operation.outcome is Outcome.OK]
         return self.told(max(answered, key=lambda operation: operation.returned_s or 0.0)) if answered else None
 
     def told(self, operation: Operation) -> Event:
-        """The message with which the client was told the result. Raises :class:`BadRequest` when it was not."""
+        """Return the event in which the client received the result of ``operation``.
+
+        Raises :class:`BadRequest` if the operation did not succeed.
+        """
         at_s = operation.returned_s
         if operation.outcome is not Outcome.OK or at_s is None:
             raise BadRequest(f"operation {operation.id} has no result: its outcome is {operation.outcome}")
         return [e for e in self.journal.of_kind("recv") if e.node == CLIENT and e.time_s <= at_s][-1]
 
     def diagram(self, operation: Operation | None = None, **options: Any) -> SpaceTime:
-        """What led to the result of an operation, else to ``focus``; else the end of the run.
+        """Draw the events that led to the result of ``operation`` or, by default, to ``focus``.
 
-        ``options`` as for :func:`gostore.viz.space_time`.
+        If there is neither, the diagram shows the end of the run. ``options`` are passed to
+        :func:`gostore.viz.space_time`.
         """
         return space_time(self.journal, self.focus if operation is None else self.told(operation), **options)
 
     def mistake(self, other: Lesson | None = None, *, title: str = "this run", other_title: str = "") -> Mistake:
-        """The read that is wrong and the write that it should have seen, in ten lines; ``diagram`` has the messages.
+        """Return a ten-line figure of the stale read and the write that it missed. :meth:`diagram` shows the messages.
 
-        ``other``: a run with the same faults and another policy, to be shown beside it. Raises :class:`BadRequest`
-        when nothing is wrong.
+        ``other`` is a run with the same faults and another policy, which is shown next to this one. Raises
+        :class:`BadRequest` if this run is linearizable.
         """
         if not self.guilty:
             raise BadRequest("this run is linearizable, so there is no violation to show; diagram() shows its messages")
         panel = mistake(title, self.history.operations, self.journal, self.guilty)
         if other is None:
             return Mistake((panel,))
-        beside = mistake(
+        other_panel = mistake(
             other_title or "the other run", other.history.operations, other.journal, other.guilty, like=panel
         )
-        return Mistake((panel, beside))
+        return Mistake((panel, other_panel))
 
     @property
     def drawable(self) -> bool:
-        """Whether :meth:`mistake` finds a read and the write that it should have seen."""
+        """Whether :meth:`mistake` can find a stale read and the write that it should have seen."""
         try:
             return self.broken and bool(self.mistake())
         except BadRequest:
             return False
 
     def text(self) -> str:
-        """The verdict: of each register that failed the smallest set of operations that no order explains."""
+        """Return the verdict as text, with the smallest non-linearizable set of operations of each failed register."""
         return self.verdict.text()
 
     def __repr__(self) -> str:
@@ -109,9 +114,10 @@ class Lesson:
 
 
 def teach(seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float = 6.0, **settings: Any) -> Lesson:
-    """Load and faults for ``seconds`` of virtual time; ``settings`` of the cluster as for :func:`gostore.simulate`.
+    """Run the register workload under the faults in ``schedule`` for ``seconds`` of virtual time, and check it.
 
-    Raises :class:`BadRequest` for a schedule that cannot be, :class:`ConfigError` for wrong settings.
+    ``settings`` configure the cluster, as for :func:`gostore.simulate`. Raises :class:`BadRequest` for an invalid
+    schedule, and :class:`ConfigError` for invalid settings.
     """
     cluster = simulate(nodes, seed=seed, **settings)
     try:
@@ -127,10 +133,10 @@ def teach(seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float
 def find(
     schedule: Sequence[Step], *, first: int = 1, seeds: int = SEEDS, say: Callable[[str], None] | None = None, **db: Any
 ) -> Lesson | None:
-    """The first run, from seed ``first`` on, with a wrong answer that :meth:`Lesson.mistake` can draw.
+    """Try seeds from ``first`` on, and return the first run with a violation that :meth:`Lesson.mistake` can draw.
 
-    ``db``: settings of the database, such as ``replication="quorum"``. It tells ``say`` (default: prints on one line)
-    how far it is, and when it finds nothing, and returns ``None`` then.
+    Returns None if there is no such run. ``db`` holds database settings, such as ``replication="quorum"``. Progress and
+    the result are reported to ``say``, which by default prints them on one line.
     """
     say = say or (lambda text: print(f"\r{text:<72}", end="", flush=True))
     for seed in range(first, first + seeds):
@@ -144,7 +150,7 @@ def find(
 
 
 def first_broken(seeds: Iterable[int], schedule: Sequence[Step], **options: Any) -> Lesson | None:
-    """The first of these seeds with which the registers are not linearizable; ``options`` as for :func:`teach`."""
+    """Return the run of the first seed that is not linearizable, or None. ``options`` are passed to :func:`teach`."""
     return next((lesson for seed in seeds if (lesson := teach(seed, schedule, **options)).broken), None)
 
 
@@ -153,7 +159,7 @@ async def _load(cluster: SimCluster, schedule: Sequence[Step], seconds: float, r
     history = History("register", now=loop.time)
     nemesis = Nemesis(cluster, schedule)
     await cluster.db.create_container("registers")
-    for node in cluster.nodes:  # which know the container from now on
+    for node in cluster.nodes:  # make every node learn of the container before the faults start
         await cluster.db.get("registers", KEYS[0], via=node)
     until_s = loop.time() + seconds
     async with asyncio.TaskGroup() as group:
@@ -174,10 +180,10 @@ async def _client(cluster: SimCluster, node: str, history: History, rng: random.
         try:
             async with asyncio.timeout(min(PATIENCE_S, left_s)):
                 if rng.random() < WRITES:
-                    value = len(history)  # so each is written once
+                    value = len(history)  # unique, so that each read identifies its write
                     await history.record(f"at {node}", "write", key, value, _set(cluster, key, value, node))
                 else:
                     await history.record(f"at {node}", "read", key, None, db.get("registers", key, via=node))
         except (GoStoreError, TimeoutError):
-            pass  # the history knows
+            pass  # the history has recorded the failure
         await asyncio.sleep(rng.uniform(*PAUSE_S))

@@ -1,19 +1,19 @@
-"""Repeats a simulated run from its token, and stops it at any event. :func:`replay` also repeats recordings.
+"""Replays a simulated run from its replay token, and can pause it at any event. :func:`replay` also takes recordings.
 
-A token contains everything that determines a run: seed, number of nodes, virtual seconds, fault schedule, settings, and
-the versions of the software. ``gostore sim`` prints one for every run with a violation. Everybody who has the token can
-repeat the run::
+A token contains everything that determines a run: the seed, number of nodes, virtual duration, fault schedule, settings
+and software versions. ``gostore sim`` prints one for every run with a violation. Anyone who has the token can reproduce
+the run::
 
     import gostore as gs
 
     world = gs.replay("gs1.eJx...")
     world.run.violations            # the same as before; the trace has the same hash
-    moment = world.at(31_415)       # the world just before its event 31,415: every node's state
+    moment = world.at(31_415)       # the state of every node just before event 31,415
     moment.nodes["n3"]["status"]["epoch"]
-    world.diagram()                 # what led to the violation, as a space-time diagram
+    world.diagram()                 # the causes of the violation, as a space-time diagram
 
-An *event* of a run is a callback of a node; ``Run.events`` counts them. :meth:`Replay.at` also accepts an event of the
-journal, and stops right after the callback that published it.
+An *event* of a run is one callback of a node; ``Run.events`` counts them. :meth:`Replay.at` also accepts a journal
+event, and pauses right after the callback that published it.
 """
 
 from __future__ import annotations
@@ -49,33 +49,33 @@ PREFIX: Final = TokenKind.SIMULATION.value
 TOKEN_SIZE_BYTES_MAX: Final = 64 * 1024
 
 LIBRARIES: Final = ("aiohttp", "msgpack", "sortedcontainers", "xxhash")
-"""What a node computes with, beside Python itself."""
+"""The libraries that a node uses. Their versions can affect a trace, so a token records them."""
 
 LAST_S: Final = 2.0
 STATES: Final = tuple(category for category in CATEGORIES if category != "message")
 
 TAIL: Final = 12
-"""Events of the journal that a moment shows."""
+"""The number of most recent journal events that are shown with a :class:`Moment`."""
 
 
 def _versions() -> dict[str, str]:
     # From 3.14 on, the garbage collector also changes between patch releases.
     python = ".".join(map(str, sys.version_info[: 3 if sys.version_info >= (3, 14) else 2]))
-    found = {"python": python, "commit": commit()}
+    versions = {"python": python, "commit": commit()}
     for library in LIBRARIES:
         try:
-            found[library] = version(library)
+            versions[library] = version(library)
         except PackageNotFoundError:
-            found[library] = "none"
-    return found
+            versions[library] = "none"
+    return versions
 
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """Everything that determines a run.
+    """The contents of a replay token of ``gostore sim``: everything that determines a simulated run.
 
-    ``schedule``: None if the seed draws it. ``settings``: those that differ from the settings of every run, as plain
-    values. ``trace_sha256``: hash of the trace.
+    ``schedule`` is None if the seed generates the fault schedule. ``settings`` holds the non-default cluster settings,
+    as serializable values. ``trace_sha256`` is the hash of the original run's trace.
     """
 
     seed: int
@@ -89,7 +89,7 @@ class Token:
 
     @classmethod
     def of(cls, run: Run, *, drawn: bool) -> Self:
-        """The token of a run. ``drawn``: the seed draws the schedule, which is then not stored."""
+        """Create the token for a run. If ``drawn`` is true, the seed generates the schedule, so it is not stored."""
         schedule = None if drawn else tuple(run.schedule)
         token = cls(run.seed, run.nodes, run.seconds, run.profile, schedule, run.trace_sha256)
         return replace(token, settings=run.settings)
@@ -127,7 +127,7 @@ class Token:
             ) from None
 
     def differences(self) -> list[str]:
-        """How this Python and this code differ from those of the token, as sentences. The trace may differ then."""
+        """Return one sentence for each version that differs from the token's. Any of them may change the trace."""
         here = _versions()
         return [
             f"{what} was {self.versions.get(what, 'unknown')}, here it is {have}"
@@ -138,10 +138,10 @@ class Token:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Moment:
-    """A simulated world, stopped just before event ``index``.
+    """The state of a simulated cluster that is paused just before the event ``index``.
 
-    ``nodes``: name -> state (:meth:`gostore.sim.SimCluster.states`). ``events``: the journal up to this moment.
-    ``cluster``: the stopped cluster, for inspection only; it must not run on.
+    ``nodes`` maps each node name to its state (see :meth:`gostore.sim.SimCluster.states`). ``events`` is the journal up
+    to this point. ``cluster`` is the paused cluster; it is for inspection only and must not be resumed.
     """
 
     index: int
@@ -151,7 +151,7 @@ class Moment:
     cluster: Any = field(compare=False)
 
     def rows(self) -> list[dict[str, Any]]:
-        """One flat record for each node, as shown in the table."""
+        """Return one flat dictionary for each node, with the columns of the table that :meth:`text` shows."""
         rows = []
         for name, state in self.nodes.items():
             status = state["status"] or {}
@@ -174,7 +174,7 @@ class Moment:
         return rows
 
     def text(self) -> str:
-        """The nodes as a table, followed by the last events."""
+        """Return a text table of the nodes' states, followed by the most recent events."""
         rows = self.rows()
         head = list(rows[0]) if rows else []
         table = [head, *([str(row[column]) for column in head] for row in rows)]
@@ -206,9 +206,9 @@ def _line(event: Event) -> str:
 
 
 class Replay:
-    """A repeated run; see :func:`replay`.
+    """A reproduction of a ``gostore sim`` run from its replay token; see :func:`replay`.
 
-    ``differences``: reasons why the trace may differ; :attr:`same` shows if it does.
+    ``differences`` lists version mismatches that may change the trace; :attr:`same` tells whether they did.
     """
 
     def __init__(self, token: Token) -> None:
@@ -221,7 +221,8 @@ class Replay:
         return f"<Replay of seed {token.seed}: {token.nodes} nodes, {token.seconds:g} s, faults {token.profile}>"
 
     def _simulated(self) -> SimulatedRun:
-        from gostore.experiments.simulation import SimulatedRun  # the whole store, which a search never needs
+        # imported late: it loads the whole store, which replaying a counterexample does not need
+        from gostore.experiments.simulation import SimulatedRun
 
         token = self.token
         return SimulatedRun(
@@ -231,18 +232,18 @@ class Replay:
 
     @cached_property
     def _performed(self) -> tuple[Run, Journal, Sequence[int]]:
-        """The whole run, its journal, and the index of the callback that published each event."""
+        """The completed run, its journal, and for each journal event the index of the callback that published it."""
         with self._simulated() as simulated:
             return simulated.perform(), simulated.cluster.events, simulated.indices
 
     @property
     def run(self) -> Run:
-        """The whole run with its violations. It is executed on first use."""
+        """The completed run with its violations. The simulation is executed on first access."""
         return self._performed[0]
 
     @property
     def same(self) -> bool:
-        """Whether the trace is identical to that of the token."""
+        """Whether the replay's trace hash equals the hash stored in the token."""
         return self.run.trace_sha256 == self.token.trace_sha256
 
     @property
@@ -256,20 +257,20 @@ class Replay:
         return tuple(self.journal)
 
     def index_of(self, event: Event) -> int:
-        """The index of the callback that published this event.
+        """Return the index of the callback that published a journal event.
 
-        Raises :class:`BadRequest` for an event of another run.
+        Raises :class:`BadRequest` for an event from another run.
         """
         for position, known in enumerate(self.events, self.journal.forgotten):
             if known == event:
                 return self._performed[2][position]
-        raise BadRequest(f"event {event.seq} of {event.node} is not of this run; take one of replay.events")
+        raise BadRequest(f"event {event.seq} of {event.node} is not from this run; use one of replay.events")
 
     def at(self, moment: int | Event) -> Moment:
-        """The world just before the event with this index, or just after an event of the journal.
+        """Return the cluster's state just before the event with this index, or just after a given journal event.
 
-        The run is repeated up to that moment. The previous moment's cluster is closed. Raises :class:`BadRequest` for
-        an index that the run does not have.
+        The run is executed again up to that point, and the cluster of the previous :class:`Moment` is closed. Raises
+        :class:`BadRequest` if the index is out of range.
         """
         index = self.index_of(moment) if isinstance(moment, Event) else moment
         if isinstance(index, bool) or not isinstance(index, int) or not 0 <= index <= self.run.events:
@@ -285,9 +286,9 @@ class Replay:
         return Moment(index, cluster.sim.now, cluster.states(), tuple(cluster.events), cluster)
 
     def diagram(self, **options: Any) -> SpaceTime:
-        """What led to the violation, as a space-time diagram. ``options``: as for :func:`gostore.viz.space_time`.
+        """Draw the causes of the violation as a space-time diagram. ``options`` go to :func:`gostore.viz.space_time`.
 
-        It shows everything that happened before the event or the answer that caused the violation. If there is none, it
+        The diagram shows the causal past of the event or reply that violated a property. If there is no such event, it
         shows the last seconds of the run.
         """
         journal, event = self.journal, self.focus
@@ -297,15 +298,15 @@ class Replay:
 
     @property
     def focus(self) -> Event | None:
-        """The event that :meth:`diagram` explains."""
+        """The journal event at which the violation became visible, which :meth:`diagram` explains; or None."""
         focus = self.run.focus
         if focus is None or isinstance(focus, Event):
             return focus
-        told = [e for e in self.events if e.node == CLIENT and e.kind == "recv" and e.time_s <= focus]
-        return told[-1] if told else None
+        replies = [e for e in self.events if e.node == CLIENT and e.kind == "recv" and e.time_s <= focus]
+        return replies[-1] if replies else None
 
     def close(self) -> None:
-        """Close the world of the latest moment."""
+        """Close the simulated cluster of the most recent :meth:`at` call."""
         if self._stopped is not None:
             self._stopped.close()
             self._stopped = None
@@ -339,18 +340,18 @@ def replay(
     always: Any = None,
     others: Mapping[str, Any] | None = None,
 ) -> Replay | Replayed | Repeated:
-    """Repeat a recorded run, or the simulated run that a token describes.
+    """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
-    ``gs.replay("run.gsrec", Turn)`` repeats what ``cluster.recording()`` has recorded, step by step, in a simulated
-    cluster with the same history. ``check`` and ``always``: what must never happen, as for :func:`gostore.explore`; a
-    class that answers "enter" and "leave" is checked as a lock. If the class has changed since, ``parted`` says where
-    it does something else. ``others``: the classes of single nodes.
+    ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
+    cluster with the same history. ``check`` and ``always`` give the safety properties, as for :func:`gostore.explore`;
+    a class that handles "enter" and "leave" is checked as a lock. If the class has changed since the recording,
+    ``parted`` reports where it diverges. ``others`` maps nodes to the classes that they run instead of ``protocol``.
 
-    A token of :func:`gostore.explore` holds no code: add the class, ``gs.replay(found.token, Turn)``, and also
-    ``always`` and ``others`` if the search had them.
+    A token from :func:`gostore.explore` contains no code, so pass the class too: ``gs.replay(found.token, Turn)``. Also
+    pass ``always`` and ``others`` if the search had them.
 
-    Raises :class:`BadRequest` for an invalid token, and for a token of another Python version, whose traces differ,
-    unless ``anyway`` is set. Other differences, such as another commit, are listed in ``differences``.
+    Raises :class:`BadRequest` for an invalid token. It is also raised for a token from another Python version, whose
+    traces differ, unless ``anyway`` is set. Other mismatches, such as another commit, are listed in ``differences``.
     """
     kind = replay_token.kind_of(token) if isinstance(token, str) else None
     if kind is not None:
@@ -361,24 +362,24 @@ def replay(
         raise BadRequest("check: only the replay of a recording takes one; a token knows the check of its search")
     if kind is TokenKind.COUNTEREXAMPLE:
         if protocol is None:
-            raise BadRequest("this token is one of gs.explore and needs the class: gs.replay(token, Turn)")
+            raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
         from gostore.explore.replay import replay as replay_steps
 
         return replay_steps(cast(str, token), protocol, always=always, others=others)
     if protocol is not None:
-        raise BadRequest("this token is one of `gostore sim`, which runs no class of yours: gs.replay(token)")
-    found = token if isinstance(token, Token) else Token.parse(cast(str, token))
+        raise BadRequest("this token is from `gostore sim`, which runs no class of yours: gs.replay(token)")
+    parsed = token if isinstance(token, Token) else Token.parse(cast(str, token))
     here = _versions()["python"]
-    if found.versions.get("python") != here and not anyway:
+    if parsed.versions.get("python") != here and not anyway:
         raise BadRequest(
-            f"the token was made with Python {found.versions.get('python')}, and this is {here}, where the same "
+            f"the token was made with Python {parsed.versions.get('python')}, and this is {here}, where the same "
             "seed gives another run: use that Python, or pass anyway=True to run it here"
         )
-    return Replay(found)
+    return Replay(parsed)
 
 
 def _is_recording(token: Any) -> bool:
-    """Whether it is no token but a recording, or the name of its file."""
+    """Return whether the argument is a recording or the path of one, rather than a replay token."""
     if not isinstance(token, str):
         return isinstance(token, Recording | os.PathLike)
     return token.strip().endswith(SUFFIX) or os.path.exists(token)
@@ -390,12 +391,12 @@ def _repeated(
     from gostore.explore.repeated import repeat
     from gostore.play.requests import model_of
 
-    found = opened_recording(token)
+    recording = opened_recording(token)
     if protocol is None:
         raise BadRequest(
-            f"a recording needs the class that its nodes ran: gs.replay(recording, {found.protocol}). Its text is in "
-            "recording.sources"
+            f"a recording needs the class that its nodes ran: gs.replay(recording, {recording.protocol}). "
+            "Its source code is in recording.sources"
         )
     if check is None and always is None:
-        check = model_of([asked.kind for asked in found.asked])
-    return repeat(found, protocol, check=check, always=always, others=others)
+        check = model_of([request.kind for request in recording.asked])
+    return repeat(recording, protocol, check=check, always=always, others=others)

@@ -1,4 +1,4 @@
-"""The code that a simulated run was made with: its commit, and a hash of what the files do."""
+"""Identifies the code that produced a simulated run: its git commit, and a hash of its compiled instructions."""
 
 from __future__ import annotations
 
@@ -13,11 +13,14 @@ from typing import Any, Final
 import gostore
 
 NOT_SIMULATED: Final = frozenset({"cli", "lab", "launch", "protocol", "viz"})
-"""Packages that no simulated run of the store loads."""
+"""The packages that a simulated run of the store never loads, and that :func:`code` therefore does not hash."""
 
 
 def _git(*arguments: str) -> str:
-    """Raises ``OSError`` and ``SubprocessError`` where there is no git, or no checkout."""
+    """Run git in the package's directory and return its output.
+
+    Raises ``OSError`` or ``SubprocessError`` if git is missing or this is not a checkout.
+    """
     here = str(Path(gostore.__file__).parent)
     return subprocess.run(
         ["git", "-C", here, *arguments],  # noqa: S607
@@ -27,7 +30,7 @@ def _git(*arguments: str) -> str:
 
 @cache
 def commit() -> str:
-    """The commit that this code is of, with ``+`` behind it when files differ from it; else the package's version."""
+    """Return the current git commit, with ``+`` appended if files are modified; outside a checkout, the version."""
     try:
         changed = bool(_git("status", "--porcelain", "--untracked-files=no", "--", "."))
         return _git("rev-parse", "--short=12", "HEAD") + ("+" if changed else "")
@@ -36,30 +39,30 @@ def commit() -> str:
 
 
 def new_seeds(count: int) -> range:
-    """Seeds that depend on the commit, so that the tests of each change meet new ones."""
+    """Return ``count`` seeds derived from the commit, so that every change is tested with new seeds."""
     first = int.from_bytes(hashlib.sha256(commit().encode()).digest()[:4])
     return range(first, first + count)
 
 
 @cache
 def code() -> str:
-    """A hash of the code that a simulated run loads. Comments and docstrings do not change it.
+    """Return a hash of the code that a simulated run loads. Comments and docstrings do not affect it.
 
-    It differs between versions of Python, as it is made from the instructions that Python compiles them to.
+    The hash differs between Python versions, because it is computed from the bytecode.
     """
     root = Path(gostore.__file__).parent
-    found = hashlib.sha256()
+    digest = hashlib.sha256()
     for file in sorted(root.rglob("*.py")):
         name = file.relative_to(root)
         if name.parts[0] not in NOT_SIMULATED:
-            found.update(name.as_posix().encode())
+            digest.update(name.as_posix().encode())
             for part in meaning(file.read_text("utf-8")):
-                found.update(part.encode())
-    return found.hexdigest()[:12]
+                digest.update(part.encode())
+    return digest.hexdigest()[:12]
 
 
 def meaning(source: str) -> Iterator[str]:
-    """What a module does, without its texts for readers and without line numbers."""
+    """Yield strings that represent a module's bytecode and constants, without comments, docstrings or line numbers."""
     return _parts(compile(source, "", "exec", dont_inherit=True, optimize=2))
 
 
@@ -73,7 +76,7 @@ def _parts(code: CodeType) -> Iterator[str]:
 
 
 def _constant(value: Any) -> str:
-    """``repr``, but the same in each process also for a set."""
+    """Return a ``repr`` of a constant that is the same in every process, by sorting the items of sets."""
     if isinstance(value, frozenset):
         return repr(sorted(map(_constant, value)))
     return repr([_constant(item) for item in value]) if isinstance(value, tuple) else repr(value)

@@ -1,4 +1,4 @@
-"""What ``gostore sim`` does: seeds in a row, the explanation of the first that fails, and replays of tokens."""
+"""The implementation of ``gostore sim``: runs a range of seeds, explains the first failure, and replays tokens."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ def run_seeds(
     *,
     hashed: bool = True,
 ) -> dict[str, Any]:
-    """Run seeds, print the results, and explain the first failure. Returns the figures of the command.
+    """Run the seeds, print their results, and explain the first failure. Return the command's summary statistics.
 
-    ``hashed``: whether the hashes of the traces are among them. A tally has them in any case.
+    ``hashed`` says whether the summary includes the trace hashes. A ``tally`` file always records them.
     """
-    rows = soak(seeds, plan, jobs=jobs, file=tally, hashed=hashed, progress=lambda row: _tell(row, say))
+    rows = soak(seeds, plan, jobs=jobs, file=tally, hashed=hashed, progress=lambda row: _print_result(row, say))
     failed = next((row for row in rows if row["violations"]), None)
     explanation = None
     if failed is not None and (tries or save is not None):
@@ -43,9 +43,9 @@ def run_seeds(
     elif failed is not None:
         say(_how_to_replay(failed["token"]))
     if tally is not None:
-        for found in tallies(rows):
-            say(found.text())
-    figures: dict[str, Any] = {
+        for summary in tallies(rows):
+            say(summary.text())
+    statistics: dict[str, Any] = {
         "seeds": len(rows), "virtual_s": round(sum(r["virtual_s"] for r in rows), 3),
         "wall_s": round(sum(r["wall_s"] for r in rows), 3), "events": sum(r["events"] for r in rows),
         "trace_sha256": combined_sha256([r["trace_sha256"] for r in rows]) if hashed else "with --json",
@@ -54,15 +54,18 @@ def run_seeds(
         "runs": rows if len(rows) == 1 else [r for r in rows if r["violations"]],
     }  # fmt: skip
     if explanation is not None:
-        figures["replay"] = explanation.to_dict()
-    return figures
+        statistics["replay"] = explanation.to_dict()
+    return statistics
 
 
 def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> dict[str, Any]:
-    """The run of a token again: as a whole, explained, or stopped at an event."""
+    """Replay a token and return the command's summary statistics.
+
+    It prints an explanation of the whole run or, with ``moment``, the cluster's state at that event.
+    """
     again = replay(token)
     for difference in again.differences:
-        say(f"not the same: {difference}; the trace may be another")
+        say(f"not the same: {difference}; the trace may differ")
     if moment is not None:
         with again:
             say(again.at(moment).text())
@@ -78,7 +81,7 @@ def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> d
     }  # fmt: skip
 
 
-def _tell(row: dict[str, Any], say: Say) -> None:
+def _print_result(row: dict[str, Any], say: Say) -> None:
     verdict = "VIOLATED" if row["violations"] else "unknown" if row["unknown"] else "fine"
     say(f"seed {row['seed']}: {verdict}, {row['virtual_s']:.1f} virtual s, {row['events']:,} events, {row['wall_s']} s")
     for text in [*row["violations"], *row["unknown"]][:VIOLATIONS_SHOWN_MAX]:
@@ -101,5 +104,5 @@ def _how_to_replay(token: str) -> str:
 
 
 def combined_sha256(digests: Sequence[str]) -> str:
-    """Of one run its own; of several the digest of theirs."""
+    """Combine the trace hashes of several runs into one hash. The hash of a single run is returned unchanged."""
     return digests[0] if len(digests) == 1 else hashlib.sha256("".join(digests).encode()).hexdigest()

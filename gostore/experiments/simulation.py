@@ -1,4 +1,4 @@
-"""``gostore sim``: seeded runs of a simulated cluster under load and faults, with all checks on."""
+"""Deterministic simulation testing (``gostore sim``): seeded runs of a cluster under load and faults, fully checked."""
 
 from __future__ import annotations
 
@@ -19,22 +19,23 @@ from gostore.sim import SimCluster, simulate
 from gostore.sim.errors import SimulationError, Stopped
 
 SETTLE_S: Final = 60.0
-"""Virtual seconds within which a healed cluster must be stable again (bounded liveness)."""
+"""The virtual seconds within which a cluster must become stable after all faults are healed (bounded liveness)."""
 
 SEEDS_MAX: Final = 1_000_000
 
 SNAPSHOT_ENTRIES: Final = 16
-"""Length of the shards' logs in these runs by default. They are short, so that snapshots are tested, too."""
+"""The default number of log entries after which a shard takes a snapshot. It is small, so that runs test snapshots."""
 
 JUDGED: Final = ("db", "storage", "fs")
-"""Categories of events that the checks need, beside those that a journal always collects."""
+"""The event categories that the checks need, in addition to those that a journal always collects."""
 
 
 @dataclass(slots=True)
 class Run:
-    """One seed. ``violations`` say what was broken; ``unknown`` what could not be judged.
+    """The parameters and results of the simulated run for one seed.
 
-    ``settings``: of the cluster, where they are not those that every run has.
+    ``violations`` describes each violated property, and ``unknown`` each check that was inconclusive. ``settings``
+    holds the cluster settings that differ from the defaults of these runs.
     """
 
     seed: int
@@ -48,13 +49,13 @@ class Run:
     events: int = 0
     trace_sha256: str = ""
     progress_s: float = 0.0
-    """From the heal until a write was acknowledged in every shard; ``settled_s``: until nothing was left to do."""
+    """The seconds from healing until every shard acknowledged a write. ``settled_s`` runs until the cluster is idle."""
     settled_s: float = 0.0
     violations: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
     coverage: dict[str, int] = field(default_factory=dict)
     focus: Event | float | None = None
-    """Where to look first: the event that broke a promise, or the virtual time of the wrong answer."""
+    """The starting point for debugging: the event that violated a property, or the virtual time of a wrong reply."""
 
     @property
     def fine(self) -> bool:
@@ -62,7 +63,7 @@ class Run:
 
     @property
     def replay(self) -> str:
-        """The command that runs it again."""
+        """The shell command that repeats this run."""
         command = (
             f"gostore sim --nodes {self.nodes} --seed {self.seed} --seconds {self.seconds:g} --faults {self.profile}"
         )
@@ -83,11 +84,11 @@ class Run:
 
 
 class SimulatedRun:
-    """One run that can be inspected: its cluster exists until :meth:`close`.
+    """A simulated run whose cluster stays available for inspection until :meth:`close`.
 
-    ``schedule``: these faults instead of those that the seed draws. ``messages``: the journal also gets every message
-    and everything else that is published; a run is the same with and without. ``indices``: the index in the run (of a
-    callback) at which each event of the journal was published. Raises as :func:`run_seed`.
+    ``schedule`` replaces the faults that the seed would generate. With ``messages``, the journal also records every
+    message and all other events; this does not affect the run. ``indices`` then holds, for each journal event, the
+    index of the callback that published it. Raises the same errors as :func:`run_seed`.
     """
 
     def __init__(
@@ -118,7 +119,10 @@ class SimulatedRun:
             self.cluster.watch_client()
 
     def perform(self) -> Run:
-        """The whole of it: load and faults, a heal, quiet, then every check. Raises :class:`Stopped` at a break."""
+        """Execute the run: apply load and faults, heal, wait until the cluster is idle, and run every check.
+
+        Raises :class:`Stopped` if the scheduler reaches a breakpoint.
+        """
         run, sim = self.run, self.cluster.sim
         try:
             _perform(self.cluster, run, self._categories)
@@ -148,10 +152,10 @@ def run_seed(
     hashed: bool = True,
     **settings: Any,
 ) -> Run:
-    """One world: load and faults for ``seconds`` of virtual time, a heal, quiet, then every check.
+    """Simulate one seed: apply load and faults for ``seconds`` of virtual time, heal, settle, and run every check.
 
-    ``schedule``: these faults instead of those that the seed draws. Raises :class:`BadRequest` and
-    :class:`~gostore.core.errors.ConfigError` for wrong arguments; everything else that goes wrong is a violation.
+    ``schedule`` replaces the faults that the seed would generate. Raises :class:`BadRequest` or
+    :class:`~gostore.core.errors.ConfigError` for invalid arguments; any other failure is reported as a violation.
     """
     with SimulatedRun(
         seed, nodes=nodes, seconds=seconds, profile=profile, schedule=schedule, hashed=hashed, **settings
@@ -204,7 +208,7 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
 
 
 def _leaves(errors: ExceptionGroup[Exception]) -> Iterator[Exception]:
-    """What happened, out of the groups of groups that it was wrapped in."""
+    """Yield the individual exceptions in a possibly nested exception group."""
     for error in errors.exceptions:
         if isinstance(error, ExceptionGroup):
             yield from _leaves(error)
@@ -213,9 +217,10 @@ def _leaves(errors: ExceptionGroup[Exception]) -> Iterator[Exception]:
 
 
 def minimise(run: Run, *, tries_max: int = 64, progress: Callable[[str], None] = lambda text: None) -> list[Step]:
-    """A smaller schedule of faults with which the same seed still fails: delta debugging.
+    """Shrink a run's fault schedule by delta debugging, and return a schedule with which the same seed still fails.
 
-    Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input" (TSE 2002). At most ``tries_max`` runs.
+    It uses at most ``tries_max`` runs. See Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input"
+    (TSE 2002).
     """
     schedule, parts, tries = list(run.schedule), 2, 0
     while len(schedule) >= 1 and tries < tries_max:

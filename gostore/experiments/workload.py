@@ -1,24 +1,24 @@
-"""A mixed load on a testbed, recorded so that it can be judged.
+"""A mixed database and file workload for a testbed, which records its operations so that they can be checked.
 
 ==============  ============================================  ====================================================
-part            what the clients do                           what is judged
+part            client operations                             property checked
 ==============  ============================================  ====================================================
-``registers``   write, read and delete objects of db          linearizable, key by key
-``files``       write, read and delete files, also in         the same
-                directories that are made and removed
-``cells``       transactions that read some objects, or a     strictly serializable: no cycle of dependencies
-                range, and write some of what they read;
+``registers``   write, read and delete database objects       linearizability of each key
+``files``       write, read and delete files, also in         linearizability of each file
+                directories that are created and removed
+``cells``       transactions that read some objects, or a     strict serializability: no dependency cycle
+                range, and write some of those objects;
                 half of the objects are in one shard
-accounts        transfers, and sums over all                  the sum stays, and no balance falls below 0
-counters        blind additions                               what was acknowledged was added once, no more
-pulse           one write in every shard, after the heal      how long that takes: progress
+accounts        transfers, and sums of all balances           the sum is constant, and no balance is negative
+counters        blind additions                               each acknowledged addition is applied exactly once
+pulse           one write in every shard, after healing       the time that this takes (progress)
 ==============  ============================================  ====================================================
 
-Every value that is written to a register or a file is unique, so that a read tells exactly which write it saw; deleting
-writes None. Operations have a deadline; what ends in an indefinite error, or never, stays open in the history.
+Every value written to a register or file is unique, so a read identifies exactly which write it saw; a delete writes
+None. Operations have a deadline. One that ends with an indefinite error, or never ends, stays open in the history.
 
-A cell holds ``[version, attempt]``. A client that writes one has read it, and raises its version by one. The values
-therefore tell the order of the writes, and two writes of the same version are a lost update.
+A cell holds ``[version, attempt]``. A client that writes a cell has read it first, and increments its version. The
+values therefore reveal the order of the writes, and two writes of the same version are a lost update.
 """
 
 from __future__ import annotations
@@ -41,30 +41,34 @@ ACCOUNTS: Final = 5
 BALANCE: Final = 100
 CELLS: Final = ("p/0", "p/1", "p/2", "q/0", "q/1", "q/2")
 CELL_RANGES: Final = ("p/", "q/")
-"""Each is in one shard: to read a range costs no more than to read an object."""
+"""The key prefixes for range reads. Each lies within one shard, so a range costs no more to read than one object."""
 COUNTERS: Final = 3
 FILES: Final = ("f0", "f1", "f2", "f3", "d0/f", "d1/f")
-"""A directory comes and goes with its file."""
+"""The names of the files that clients use. A subdirectory is created and removed together with its file."""
 
 WRITES_TOGETHER_MAX: Final = 4
 
 CLIENTS: Final = 4
 PAUSE_S: Final = (0.01, 0.3)
-"""Between two operations of one client. Shorter: more load, and more work for the checks."""
+"""The range, in seconds, of a client's pause between operations. Shorter pauses add load, and work for the checks."""
 
 THINK_S: Final = (0.005, 0.15)
-"""Pause between the reads and the commit of half of the transactions on the cells, so that others can interfere."""
+"""The range, in seconds, of the pause before half of the cell transactions commit, so that others can interfere."""
 
 LAST_ATTEMPTS_MAX: Final = 8
 LAST_PAUSE_S: Final = 0.5
-"""How often, and how far apart, the transactions that read everything at the end are tried."""
+"""The pause between attempts of the final read transactions, which are tried up to :data:`LAST_ATTEMPTS_MAX` times."""
 
 FILE_SIZES: Final = (10, 3_000, 20_000, 90_000)
 
 
 @dataclass(slots=True)
 class Counter:
-    """``added``: acknowledged; ``doubtful``: may have been added. ``final``: what it is at the end."""
+    """The expected and the actual value of one counter.
+
+    ``added`` is the sum of the acknowledged additions, and ``doubtful`` that of the additions with an unknown outcome.
+    ``final`` is the value that was read at the end.
+    """
 
     added: int = 0
     doubtful: int = 0
@@ -73,9 +77,11 @@ class Counter:
 
 @dataclass(slots=True)
 class Attempt:
-    """A transaction on the cells: key -> (version, attempt) that it read, key -> version that it wrote.
+    """The record of one transaction on the cells.
 
-    ``ranges``: prefixes of which it read all. ``invoked``, ``returned``: positions in the order of all of these.
+    ``reads`` maps each key to the (version, writing attempt) that was read, and ``writes`` to the version that was
+    written. ``ranges`` lists the prefixes that were scanned. ``invoked`` and ``returned`` are positions in the
+    real-time order of all invocations and returns.
     """
 
     number: int
@@ -89,10 +95,11 @@ class Attempt:
 
 
 class Workload:
-    """The clients, and what they have seen. ``registers`` and ``files`` are histories of the model ``register``.
+    """Concurrent clients that run the mixed workload, together with the results that they observed.
 
-    ``cells`` and ``counters`` have what happened to the objects with these names. ``sums``: how often clients read all
-    accounts; ``wrong_sums``: what was wrong then.
+    ``registers`` and ``files`` are histories of the ``register`` model. ``cells`` and ``counters`` record the
+    operations on those objects. ``sums`` counts the reads of all accounts, and ``wrong_sums`` describes those that were
+    inconsistent.
     """
 
     def __init__(self, testbed: Testbed, rng: Rng, now: Callable[[], float]) -> None:
@@ -111,7 +118,7 @@ class Workload:
         self.directories_deleted = 0
 
     async def prepare(self) -> None:
-        """The containers and accounts; before any fault."""
+        """Create the containers and the initial account balances. Call this before injecting any fault."""
         db = self._testbed.db
         for container in ("registers", "accounts", "counters", "pulse"):
             await db.create_container(container)
@@ -121,7 +128,7 @@ class Workload:
                 transaction.set("accounts", f"a{number}", BALANCE)
 
     async def run(self, seconds: float, clients: int = CLIENTS) -> None:
-        """So many clients at work at the same time, for ``seconds``."""
+        """Run ``clients`` concurrent clients for ``seconds``."""
         stop_s = asyncio.get_running_loop().time() + seconds
         async with asyncio.TaskGroup() as group:
             for number in range(clients):
@@ -153,10 +160,10 @@ class Workload:
         await self.registers.record(client, "write", key, value, self._set(key, value))
 
     async def _write_together(self, client: str) -> None:
-        """Several at the same moment, whose commits share a request: as many clients as there are writes."""
-        some = [self._write(f"{client}.{number}") for number in range(self._rng.randrange(1, WRITES_TOGETHER_MAX))]
-        done = await asyncio.gather(*some, self._count(client), return_exceptions=True)
-        for error in done:
+        """Issue several writes at once, so that their commits are batched. Each counts as a separate client."""
+        writes = [self._write(f"{client}.{number}") for number in range(self._rng.randrange(1, WRITES_TOGETHER_MAX))]
+        results = await asyncio.gather(*writes, self._count(client), return_exceptions=True)
+        for error in results:
             if error is not None:
                 raise error
 
@@ -177,12 +184,12 @@ class Workload:
     # accounts and counters
 
     async def _transfer(self, client: str) -> None:
-        one, other = self._rng.sample(range(ACCOUNTS), 2)
+        source, target = self._rng.sample(range(ACCOUNTS), 2)
         amount = self._rng.randrange(1, 20)
         async with self._testbed.db.transaction() as transaction:
-            if await transaction.get("accounts", f"a{one}", default=0) >= amount:
-                transaction.add("accounts", f"a{one}", -amount)
-                transaction.add("accounts", f"a{other}", amount)
+            if await transaction.get("accounts", f"a{source}", default=0) >= amount:
+                transaction.add("accounts", f"a{source}", -amount)
+                transaction.add("accounts", f"a{target}", amount)
         self.transfers += 1
 
     async def _sum(self, client: str) -> None:
@@ -244,14 +251,14 @@ class Workload:
         return self._position
 
     def transactions(self) -> list[Transaction]:
-        """What happened to the cells, for :func:`~gostore.check.check_serializable`.
+        """Return the transactions on the cells in the form that :func:`~gostore.check.check_serializable` takes.
 
-        The values tell who wrote them, so for each attempt with an unknown outcome it is clear whether its effect
-        was seen; one that was not seen does not count. One that failed and was seen all the same appears with what
-        it wrote, as aborted.
+        Each value identifies its writer, so it is known whether anyone read the effect of an attempt. An attempt with
+        an unknown outcome counts only if its effect was read. A failed attempt whose effect was read anyway is included
+        with its writes, as aborted.
         """
-        seen = {writer: None for attempt in self.cells for _, writer in attempt.reads.values()}
-        return [self._as_transaction(attempt, attempt.number in seen) for attempt in self.cells]
+        observed_writers = {writer: None for attempt in self.cells for _, writer in attempt.reads.values()}
+        return [self._as_transaction(attempt, attempt.number in observed_writers) for attempt in self.cells]
 
     @staticmethod
     def _as_transaction(attempt: Attempt, seen: bool) -> Transaction:
@@ -298,18 +305,18 @@ class Workload:
                 await self._testbed.fs.delete(f"/load/{directory}")
                 self.directories_deleted += 1
             except (NotEmpty, NotFound):
-                pass  # another client was faster
+                pass  # another client has refilled or removed the directory first
 
     async def _delete_file(self, name: str) -> None:
         try:
             await self._testbed.fs.delete(f"/load/{name}")
         except NotFound:
-            pass  # it is not there, and at some moment of this call it was not
+            pass  # the file was absent at some point during this call, so the delete is linearizable
 
-    # the end
+    # the final phase
 
     async def progress(self) -> None:
-        """Until a write was acknowledged in every shard. Raises what a write raises."""
+        """Write one key in every shard, and return when all writes are acknowledged. Write errors propagate."""
         db, status = self._testbed.db, await self._testbed.call(next(iter(self._testbed.nodes)), "admin", "status")
         shards = status["shard_count"]
         keys: dict[int, str] = {}
@@ -322,7 +329,7 @@ class Workload:
                 group.create_task(db.set("pulse", key, 1))
 
     async def read_all(self) -> None:
-        """Read everything once more, when all is quiet: the end of every history. Raises what a read raises."""
+        """Read every object and file on the idle cluster, as the last operations of each history. Errors propagate."""
         db = self._testbed.db
         for number in range(REGISTERS):
             await self.registers.record("last", "read", f"r{number}", None, db.get("registers", f"r{number}"))
@@ -334,7 +341,7 @@ class Workload:
         await self._insist(lambda: self._sum("last"))
 
     async def _insist(self, transaction: Callable[[], Awaitable[None]]) -> None:
-        """A conflict is no error, but conflicts must end when no other client is at work."""
+        """Run ``transaction``, retrying a few times after conflicts. They must stop once no other client is active."""
         for attempt in range(1, LAST_ATTEMPTS_MAX + 1):
             try:
                 await transaction()
@@ -346,7 +353,7 @@ class Workload:
 
 
 def describe(workload: Workload) -> dict[str, Any]:
-    """How much was done, as a run without any operations proves nothing."""
+    """Return counts of the workload's operations, because a run that did nothing proves nothing."""
     return {
         "operations": len(workload.registers) + len(workload.files),
         "transactions": sum(attempt.outcome is Outcome.OK for attempt in workload.cells),

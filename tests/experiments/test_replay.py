@@ -79,7 +79,7 @@ def test_moments_that_are_not_there(again: Replay) -> None:
     for wrong in (-1, again.run.events + 1, 1.5, True, "now"):
         with pytest.raises(BadRequest, match="this run has the events 0 to"):
             again.at(wrong)
-    with pytest.raises(BadRequest, match="not of this run"):
+    with pytest.raises(BadRequest, match="not from this run"):
         again.at(replace(again.events[0], seq=10**6))
 
 
