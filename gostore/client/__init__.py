@@ -1,6 +1,7 @@
-"""Handles to a cluster that load no node: files, objects, watches, backups.
+"""The client library: handles for a cluster's files, objects, watches and backups.
 
-The modules behind the names are loaded when a name is first used.
+Importing this package loads none of a node's code. Each exported name imports its module on first use. The main modules
+are :mod:`gostore.client.files`, :mod:`gostore.client.objects` and :mod:`gostore.client.connection`.
 """
 
 from __future__ import annotations

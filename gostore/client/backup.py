@@ -1,19 +1,20 @@
 """Backup and restore of the db containers of a running cluster.
 
-*Backup.* A node takes a cut through all shards (:mod:`gostore.services.db.backup`): the state of one instant, with
-every transaction wholly in it or not at all. The nodes that keep it are read page by page into a draft, a file of its
-own beside the wanted one (``NAME.0123abcd.part``), which gets the wanted name when it is complete and on the medium.
-However the backup ends, the draft goes; only a client that was killed leaves it behind, and then it may be deleted.
-When one of the nodes is lost, the backup begins again with another cut.
+*Backup.* A node takes a consistent cut across all shards (:mod:`gostore.services.db.backup`): a snapshot that contains
+each transaction completely or not at all. The client reads the cut page by page from the nodes that hold it, into a
+*draft*: a temporary file next to the target (``NAME.0123abcd.part``). The draft is renamed to the target once it is
+complete and synced to disk, and is deleted if the backup fails. Only a client that was killed leaves a draft behind,
+which is safe to delete. If one of the nodes fails, the backup restarts with a new cut.
 
-*Restore.* The file is read to its end and checked before anything is written. Then each container is filled under a
-staged name, in bounded transactions, which is not visible. At last all get their names in one transaction, or in
-several if they are more than :data:`NAMED_TOGETHER_MAX`. A restore that was interrupted is repeated as a whole, and
-begins with dropping what the earlier one has staged. (It cannot go on with it: nodes remember which container a name
-stands for, so that a staged name is good for one run.) Versions of objects are those of the new commits.
+*Restore.* The whole file is read and verified before anything is written. Each container is then filled under a hidden
+staging name, in transactions of bounded size. Finally, all containers get their real names in one transaction, or in
+several if there are more than :data:`NAMED_TOGETHER_MAX`. An interrupted restore must be repeated from the start, and
+first drops the containers that the earlier run staged. (It cannot resume them: nodes cache which container a name
+refers to, so a staging name is valid for one run only.) Restored objects get the versions of the new commits.
 
-*Not covered*: files. The containers ``fs`` and ``fs.intents`` hold headers that name chunks, and the chunks lie outside
-of db: headers alone would be a directory of files that are not there. Copy files with ``gostore fs get`` and ``put``.
+*Files are not covered.* The containers ``fs`` and ``fs.intents`` hold only the file headers, which refer to chunks that
+are stored outside db. Restoring the headers alone would list files that have no content. Copy files with
+``gostore fs get`` and ``put``.
 """
 
 from __future__ import annotations
@@ -49,57 +50,75 @@ from gostore.core.values import unpack
 from gostore.env import sync_directory
 
 FILES: Final = ("fs", "fs.intents")
-"""Containers of the directory of files."""
+"""The containers that hold the file system's metadata. Backups exclude them."""
 
 CONTAINERS: Final = ".containers"
-"""The container of the containers."""
+"""The name of the catalogue: the container that describes all other containers."""
 
 ATTEMPTS_MAX: Final = 8
-"""Backups that are begun, until one is not disturbed."""
+"""The maximum number of attempts at a backup, or at one step of a restore."""
 
 PAUSE_S: Final = 0.5
 
 DRAFTS_MAX: Final = 8
-"""Names that are tried for a draft, as a backup of a simulation draws the same ones each time."""
+"""The maximum number of random names to try for the temporary backup file.
+
+Names can collide, because a simulated client generates the same ones in every run.
+"""
 
 RENEW_S: Final = 10.0
-"""How often the nodes of a cut are told that it is still read. They drop it after three times that."""
+"""The interval at which the client renews its snapshot at each node that holds a part of it, in seconds.
+
+A node drops the snapshot after three intervals without a renewal.
+"""
 
 BATCH_OPERATIONS_MAX: Final = 256
 BATCH_SIZE_BYTES_MAX: Final = 512 * 1024
-"""Of one transaction of a restore, if the cluster allows so many operations; a larger object goes alone."""
+"""The maximum size of one transaction of a restore. A larger object gets a separate transaction.
+
+The number of writes is limited too, by :data:`BATCH_OPERATIONS_MAX` and by the cluster's own limit.
+"""
 
 NAMED_TOGETHER_MAX: Final = 128
-"""Containers that get their names in one transaction, if the cluster allows so many operations; more take several."""
+"""The maximum number of staged containers that a restore renames in one transaction.
+
+The cluster's limit on the operations of a transaction may reduce it.
+"""
 
 NAMING_OPERATIONS: Final = 4
-"""Reads and writes of such a transaction for each container."""
+"""The number of reads and writes that renaming one staged container adds to a transaction."""
 
 STAGED: Final = "restoring."
-"""How the names of containers begin that are being filled; the backup, the run of the restore, and a number follow."""
+"""The name prefix of a container that a restore is still filling.
+
+The id of the backup, the id of the restore run and the container's number follow it.
+"""
 
 _STAGED: Final = re.compile(rf"{re.escape(STAGED)}([0-9a-f]{{16}})\.[0-9a-f]{{16}}\.[0-9]+")
 
 _IDENTITY: Final = re.compile(r"[0-9a-f]{16}")
 
 _LOST: Final = (NotFound, Unavailable, Unreachable, Timeout, Forgotten, Conflict)
-"""What ends a cut, and not the backup."""
+"""The errors that invalidate the current snapshot, after which the backup restarts with a new one."""
 
 _AGAIN: Final = (Conflict, Unavailable, Timeout, Unreachable, Forgotten)
-"""After which a step of a restore is done again."""
+"""The errors after which a step of a restore is retried."""
 
 
 async def backup(
     connection: Connection, path: str | os.PathLike[str], containers: Iterable[str] | None = None
 ) -> dict[str, Any]:
-    """See :meth:`DbHandle.backup`."""
+    """Write a backup of the containers to the local file ``path`` and return its statistics.
+
+    See :meth:`DbHandle.backup`.
+    """
     target = _target(path)
     wanted = None if containers is None else tuple(dict.fromkeys(containers))
     _refuse_files(wanted or ())
     draft = _create_draft(target, connection.env.rng)
     try:
-        figures = await _fill_draft(connection, wanted, draft, target)
-        with _may_fail(target, "written"):
+        statistics = await _fill_draft(connection, wanted, draft, target)
+        with _file_errors(target, "written"):
             draft.flush()
             os.fsync(draft.fileno())
             draft.close()
@@ -107,18 +126,18 @@ async def backup(
             sync_directory(target.parent)
     finally:
         _discard(draft)
-    return {"path": str(target), **figures}
+    return {"path": str(target), **statistics}
 
 
 async def _fill_draft(
     connection: Connection, wanted: tuple[str, ...] | None, draft: BinaryIO, target: Path
 ) -> dict[str, Any]:
-    """Begin a backup until one is not disturbed; its figures."""
+    """Write the backup into the temporary file and return its statistics. Restart if a node loses the snapshot."""
     last: GoStoreError | None = None
     for attempt in range(ATTEMPTS_MAX):
         if attempt:
             await asyncio.sleep(PAUSE_S * connection.env.rng.uniform(0.5, 1.0))
-            with _may_fail(target, "written"):
+            with _file_errors(target, "written"):
                 draft.seek(0)
                 draft.truncate()
         try:
@@ -128,11 +147,11 @@ async def _fill_draft(
                 raise
             last = error
     assert last is not None
-    raise Unavailable(f"no backup was finished in {ATTEMPTS_MAX} attempts; the last: {last.message}")
+    raise Unavailable(f"the backup failed in {ATTEMPTS_MAX} attempts; the last error was: {last.message}")
 
 
 class _Backup:
-    """One attempt. ``target`` is for errors."""
+    """One attempt to write a backup from one consistent cut. ``target`` is used only in error messages."""
 
     def __init__(self, connection: Connection, wanted: tuple[str, ...] | None, draft: BinaryIO, target: Path) -> None:
         self._connection = connection
@@ -143,7 +162,10 @@ class _Backup:
         self._where: list[list[Any]] = []
 
     async def write(self) -> dict[str, Any]:
-        """The figures. Raises what ends the cut, and ``NotFound`` for a container that is not there."""
+        """Take a consistent cut, write it to the temporary file and return the statistics.
+
+        Raises one of :data:`_LOST` if the cut is lost, and ``NotFound`` if a requested container does not exist.
+        """
         self._cut, self._where = (await self._connection.call("db", "backup_begin")).value
         shards = {node: shard for shard, (node, _) in enumerate(self._where)}
         renewals: list[asyncio.Task[None]] = []
@@ -157,12 +179,15 @@ class _Backup:
             await self._end()
 
     async def _renew(self, node: str, shard: int) -> None:
-        """Until cancelled: have the node keep the cut, also while others are read. ``shard``: one that it keeps."""
+        """Renew the cut at ``node`` until cancelled, so that the node keeps it while other nodes are being read.
+
+        ``shard`` is any shard of the cut that the node holds.
+        """
         while True:
             await asyncio.sleep(RENEW_S)
-            # Whether the node still keeps it is noticed by who reads it.
+            # If the node has lost the cut, the next real read detects that.
             with suppress(GoStoreError):
-                # All that it asks for is a page of no container, which is empty.
+                # Request a page of a nonexistent container: the reply is empty.
                 await self._ask(node, "backup_rows", shard, "", 0, timeout_s=RENEW_S)
 
     async def _write(self) -> dict[str, Any]:
@@ -176,35 +201,35 @@ class _Backup:
             "indices": [index for _, index in self._where],
             "containers": [[name, chosen[name]["separator"]] for name in names],
         }
-        with _may_fail(self._target, "written"):
+        with _file_errors(self._target, "written"):
             writer = Writer(self._draft, facts)
         for number, name in enumerate(names):
             async for rows in self._rows(chosen[name]["physical"]):
-                with _may_fail(self._target, "written"):
+                with _file_errors(self._target, "written"):
                     writer.rows(number, rows)
-        with _may_fail(self._target, "written"):
+        with _file_errors(self._target, "written"):
             writer.finish()
         return {
             "containers": len(names), "objects": writer.objects, "bytes": writer.size_bytes, "shards": len(self._where)
         }  # fmt: skip
 
     def _choose(self, rows: list[list[Any]]) -> dict[str, Any]:
-        """Name -> what the cluster knows of the container."""
-        known = {str(key): unpack(packed) for key, packed in rows}
-        there = [name for name in sorted(known) if not known[name]["dropping"] and name not in FILES]
-        missing = [name for name in self._wanted or () if name not in there]
+        """Select the containers to back up from the catalogue's rows, and return their entries by name."""
+        catalogue = {str(key): unpack(packed) for key, packed in rows}
+        available = [name for name in sorted(catalogue) if not catalogue[name]["dropping"] and name not in FILES]
+        missing = [name for name in self._wanted or () if name not in available]
         if missing:
-            known_names = ", ".join(there) or "none"
+            known_names = ", ".join(available) or "none"
             raise NotFound(f"there is no container {missing[0]!r:.100}; there are {known_names}", asked=True)
-        wanted = there if self._wanted is None else self._wanted
-        return {name: known[name] for name in wanted if not _STAGED.fullmatch(name)}
+        wanted = available if self._wanted is None else self._wanted
+        return {name: catalogue[name] for name in wanted if not _STAGED.fullmatch(name)}
 
     async def _rows(self, physical: str) -> Any:
-        """The pages of a container, shard by shard."""
+        """Yield the pages of rows of a container, shard by shard."""
         for shard, (node, _) in enumerate(self._where):
-            place: int | None = 0
-            while place is not None:
-                rows, place = await self._ask(node, "backup_rows", shard, physical, place)
+            position: int | None = 0
+            while position is not None:
+                rows, position = await self._ask(node, "backup_rows", shard, physical, position)
                 if rows:
                     yield rows
 
@@ -216,7 +241,7 @@ class _Backup:
             try:
                 await self._connection.call_node(node, "db", "backup_end", self._cut, timeout_s=PAUSE_S)
             except GoStoreError:
-                pass  # it forgets by itself
+                pass  # The node drops the cut anyway when it is not renewed.
 
 
 async def restore(
@@ -226,32 +251,35 @@ async def restore(
     *,
     replace: bool = False,
 ) -> dict[str, Any]:
-    """See :meth:`DbHandle.restore`."""
-    name = _checked(path)
+    """Restore containers from the backup file ``path`` and return the statistics. See :meth:`DbHandle.restore`."""
+    name = _checked_path(path)
     with _open(name) as file:
-        with _may_fail(name, "read"):
+        with _file_errors(name, "read"):
             facts, objects = _verify(file, name)
         separators = {str(container): separator for container, separator in facts["containers"]}
         wanted = tuple(dict.fromkeys(containers)) if containers is not None else tuple(separators)
         missing = [container for container in wanted if container not in separators]
         if missing:
             raise NotFound(f"{name} holds no container {missing[0]!r:.100}; it holds {', '.join(separators) or 'none'}")
-        with _may_fail(name, "read"):
+        with _file_errors(name, "read"):
             file.seek(0)
-            rows = _readable(Reader(file, name), name)
+            rows = _read_pages(Reader(file, name), name)
         restored = await _Restore(connection, separators, str(facts["id"]), wanted, replace).run(rows)
     return {"path": name, "containers": len(wanted), "objects": restored, "objects_in_file": objects}
 
 
 def _verify(file: BinaryIO, name: str) -> tuple[dict[str, Any], int]:
-    """The facts, and how many objects it holds. Raises ``Corrupt`` unless the whole file is as it was written."""
+    """Verify a whole backup file, and return its header fields and its number of objects.
+
+    Raises ``Corrupt`` if the file is damaged or incomplete.
+    """
     reader = Reader(file, name)
     facts = reader.facts
     match facts:
         case {"id": str() as identity, "containers": [*containers]} if all(
-            isinstance(one, list) and len(one) == 2 and isinstance(one[0], str) for one in containers
+            isinstance(entry, list) and len(entry) == 2 and isinstance(entry[0], str) for entry in containers
         ) and _IDENTITY.fullmatch(identity):
-            _refuse_files(one[0] for one in containers)
+            _refuse_files(entry[0] for entry in containers)
         case _:
             raise Corrupt(f"{name} is not a complete backup: it has no valid header")
     for container, rows in reader.rows():
@@ -261,6 +289,8 @@ def _verify(file: BinaryIO, name: str) -> tuple[dict[str, Any], int]:
 
 
 class _Restore:
+    """One run of a restore: fills the containers under staging names, then gives them their real names."""
+
     def __init__(
         self,
         connection: Connection,
@@ -280,15 +310,18 @@ class _Restore:
         self._staged = {name: f"{STAGED}{identity}.{run}.{number}" for number, name in enumerate(separators)}
 
     async def run(self, pages: Iterable[tuple[int, list[list[Any]]]]) -> int:
-        """How many objects it has written. ``pages``: (container, [[key, packed value], ...])"""
-        if self._connection.limits is WIDEST:  # what the cluster allows is not known yet
+        """Restore the requested containers and return the number of objects written.
+
+        ``pages`` yields ``(container number, [[key, packed value], ...])``.
+        """
+        if self._connection.limits is WIDEST:  # The cluster's limits are not known yet.
             with suppress(GoStoreError):
                 await self._connection.refresh()
         try:
             return await self._run(pages)
         except GoStoreError as error:
             if error.definite:
-                with suppress(GoStoreError):  # else the next restore of this backup drops them
+                with suppress(GoStoreError):  # If this fails, the next restore of this backup drops them.
                     await self._drop_staged()
             raise
 
@@ -299,11 +332,11 @@ class _Restore:
                 await self._drop(name)
 
     async def _run(self, pages: Iterable[tuple[int, list[list[Any]]]]) -> int:
-        there = await self._store.containers()
-        taken = [name for name in self._wanted if name in there]
+        existing = await self._store.containers()
+        taken = [name for name in self._wanted if name in existing]
         if taken and not self._replace:
             raise AlreadyExists(f"the container {taken[0]!r} exists: drop it, or restore with replace=True (--replace)")
-        for name in there:
+        for name in existing:
             if (match := _STAGED.fullmatch(name)) and match[1] == self._identity:
                 await self._drop(name)
         for name in self._wanted:
@@ -314,23 +347,27 @@ class _Restore:
                 await self._fill(self._staged[name], rows)
                 objects += len(rows)
         allowed = self._connection.limits.transaction_operations_max // NAMING_OPERATIONS
-        together = max(1, min(NAMED_TOGETHER_MAX, allowed))
-        for begin in range(0, len(self._wanted), together):
-            names = {self._staged[name]: name for name in self._wanted[begin : begin + together]}
-            await self._put_in_place(names, doubt=begin > 0)  # of several transactions the ones before have happened
+        batch_size = max(1, min(NAMED_TOGETHER_MAX, allowed))
+        for begin in range(0, len(self._wanted), batch_size):
+            names = {self._staged[name]: name for name in self._wanted[begin : begin + batch_size]}
+            # After the first batch, a failure is indefinite: earlier batches are already committed.
+            await self._put_in_place(names, doubt=begin > 0)
         return objects
 
     async def _put_in_place(self, names: dict[str, str], doubt: bool) -> None:
-        """Raises what came of the last attempt; ``Timeout`` (indefinite) if one before may have had its effect.
+        """Give staged containers their real names, with retries.
 
-        It may run twice: what an earlier attempt has put in place is left there. But each attempt is a call that is
-        not ``repeatable``, as that would not tell whether one before it is in doubt.
+        Raises the error of the last attempt, or ``Timeout`` (indefinite) if an earlier attempt may have taken effect.
+        ``doubt`` says that this is already the case before the first attempt.
+
+        The operation is idempotent: a container that an earlier attempt renamed is left alone. The calls are still not
+        marked ``repeatable``, because this method must learn whether the outcome of each attempt is in doubt.
         """
         for attempt in range(ATTEMPTS_MAX):
             if attempt:
                 await self._pause()
             try:
-                # As in a repeatable call: a node that does not answer must not use up all the time.
+                # As in a repeatable call, an unresponsive node must not use up the whole timeout.
                 timeout_s = min(PATIENCE_S * 2**attempt, TIMEOUT_S)
                 await self._connection.call("db", "put_in_place", names, self._replace, timeout_s=timeout_s)
                 return
@@ -357,8 +394,10 @@ class _Restore:
             await self._commit(batch)
 
     async def _commit(self, batch: list[Write]) -> None:
-        """No other client writes here, so setting a value twice has the effect of once: it is repeated after any
-        failure."""
+        """Commit a batch of writes to a staged container, retrying after any transient error.
+
+        Retrying is safe because the writes are idempotent and no other client writes to this container.
+        """
         for attempt in range(ATTEMPTS_MAX):
             try:
                 await self._store.commit((), batch)
@@ -375,7 +414,7 @@ class _Restore:
         try:
             await self._call("drop_container", name)
         except NotFound:
-            pass  # an earlier attempt was not heard
+            pass  # An earlier attempt succeeded, but its reply was lost.
 
     async def _call(self, function: str, *args: Any) -> None:
         await self._connection.call("db", function, *args, repeatable=True)
@@ -390,8 +429,8 @@ def _refuse_files(names: Iterable[str]) -> None:
             )
 
 
-def _checked(path: str | os.PathLike[str]) -> str:
-    """Raises ``BadRequest`` for what is the path of no file."""
+def _checked_path(path: str | os.PathLike[str]) -> str:
+    """Return ``path`` as a string. Raises ``BadRequest`` if it is empty or not a valid file path."""
     name = os.fspath(path)
     with suppress(UnicodeEncodeError):
         if name and b"\0" not in os.fsencode(name):
@@ -400,16 +439,16 @@ def _checked(path: str | os.PathLike[str]) -> str:
 
 
 def _target(path: str | os.PathLike[str]) -> Path:
-    target = Path(_checked(path))
-    with _may_fail(target, "written"):
+    target = Path(_checked_path(path))
+    with _file_errors(target, "written"):
         if target.is_dir():
             raise ConfigError(f"{target}: cannot be written: it is a directory; give the path of a file")
     return target
 
 
 @contextmanager
-def _may_fail(path: Path | str, what: str) -> Iterator[None]:
-    """Raises ``ConfigError`` for an error of the file system; ``what``: written or read."""
+def _file_errors(path: Path | str, what: str) -> Iterator[None]:
+    """Convert an ``OSError`` in the block into a ``ConfigError``. ``what`` is ``"written"`` or ``"read"``."""
     try:
         yield
     except OSError as error:
@@ -419,33 +458,35 @@ def _may_fail(path: Path | str, what: str) -> Iterator[None]:
 
 
 def _create_draft(target: Path, rng: Rng) -> BinaryIO:
-    """A new file beside ``target``. No two backups have the same one, though they were given the same ``target``."""
-    with _may_fail(target, "written"):
+    """Create and open a temporary file next to ``target``. Concurrent backups to one target get different files."""
+    with _file_errors(target, "written"):
         for _ in range(DRAFTS_MAX):
             with suppress(FileExistsError):
-                return open(target.with_name(f"{target.name}.{rng.getrandbits(32):08x}.part"), "xb", opener=_private)
+                return open(
+                    target.with_name(f"{target.name}.{rng.getrandbits(32):08x}.part"), "xb", opener=_open_private
+                )
     raise ConfigError(f"{target}: cannot be written: delete the files {target.name}.*.part of backups that were killed")
 
 
-def _private(path: str, flags: int) -> int:
-    """A backup holds what the cluster's secret protects, so only its owner may read it."""
+def _open_private(path: str, flags: int) -> int:
+    """Open a file that only its owner may read, because a backup holds data that the cluster's secret protects."""
     return os.open(path, flags, 0o600)
 
 
 def _discard(draft: BinaryIO) -> None:
-    """Nothing to do for one that has got its name."""
+    """Close and delete the temporary file. Does nothing if it has been renamed to the target."""
     with suppress(OSError):
-        draft.close()  # which writes again what could not be written
+        draft.close()  # Closing retries a failed flush, so it can raise again.
     with suppress(OSError):
         os.unlink(draft.name)
 
 
 def _open(path: str) -> BinaryIO:
-    with _may_fail(path, "read"):
+    with _file_errors(path, "read"):
         return open(path, "rb")
 
 
-def _readable(reader: Reader, name: str) -> Iterator[tuple[int, list[list[Any]]]]:
-    """As :meth:`Reader.rows`."""
-    with _may_fail(name, "read"):
+def _read_pages(reader: Reader, name: str) -> Iterator[tuple[int, list[list[Any]]]]:
+    """Yield the pages of :meth:`Reader.rows`, converting an ``OSError`` into a ``ConfigError``."""
+    with _file_errors(name, "read"):
         yield from reader.rows()

@@ -1,8 +1,8 @@
-"""The file of a backup: sealed records (:mod:`gostore.core.sealed`).
+"""The file format of a backup: a sequence of checksummed records (:mod:`gostore.core.sealed`).
 
-After the header come ``["rows", container, [[key, packed value], ...]]`` in any number (``container`` counts the
-containers of the header from 0), and the last record is ``["end", records, objects, digest]``: the number of records
-before it, of objects in them, and the digest.
+The header is followed by any number of records ``["rows", container, [[key, packed value], ...]]``, where ``container``
+is an index into the header's list of containers. The last record is ``["end", records, objects, digest]``: the number
+of preceding records, the number of objects in them, and their digest.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ FORMAT_VERSION: Final = 1
 
 
 class Writer(SealedWriter):
-    """Writes a backup into a binary file; :meth:`finish` makes it one."""
+    """Writes a backup to a binary file. The file is a valid backup only after :meth:`finish`."""
 
     magic, version = MAGIC, FORMAT_VERSION
 
@@ -26,19 +26,20 @@ class Writer(SealedWriter):
         super().__init__(file, facts)
 
     def rows(self, container: int, rows: list[list[Any]]) -> None:
-        """``rows``: [[key, packed value], ...]"""
+        """Append a page of rows, ``[[key, packed value], ...]``, of the container with this index."""
         self._record(["rows", container, rows])
         self.objects += len(rows)
 
     def finish(self) -> None:
-        """All is there. The caller sees to it that it is on the medium."""
+        """Write the end record, which completes the backup. The caller must sync the file to disk."""
         self._seal(self.objects)
 
 
 class Reader(SealedReader):
-    """Reads a backup. ``facts``: those of the header. ``name`` is for errors.
+    """Reads and verifies a backup file. ``facts`` holds the header's fields; ``name`` is used in error messages.
 
-    Opening and reading raise ``Corrupt`` for a file that is damaged or cut off, ``NotSupported`` for another version.
+    Opening and reading raise ``Corrupt`` for a damaged or truncated file, and ``NotSupported`` for another format
+    version.
     """
 
     magic, version, kind = MAGIC, FORMAT_VERSION, "backup"
@@ -50,7 +51,10 @@ class Reader(SealedReader):
         super().__init__(file, name)
 
     def rows(self) -> Iterator[tuple[int, list[list[Any]]]]:
-        """(container, [[key, packed value], ...]) to the end. What came before an error may be of a damaged file."""
+        """Yield ``(container index, [[key, packed value], ...])`` for each page in the file.
+
+        The digest is checked only at the end, so pages that were yielded before an error may be damaged.
+        """
         while True:
             digest = self._before_next()
             match self._next():
@@ -61,4 +65,4 @@ class Reader(SealedReader):
                     self._check_end(end, [self.objects, digest])
                     return
                 case record:
-                    raise self._wrong(f"a record of kind {record[0]!r:.20} where none can be")
+                    raise self._wrong(f"it has an unexpected record of kind {record[0]!r:.20}")

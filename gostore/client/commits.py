@@ -1,11 +1,12 @@
-"""Commits that share a call: what many tasks of one client commit in the same turn of the loop goes out together.
+"""Commit batching: transactions that one client commits in the same event loop iteration share one request.
 
-It costs a node several times less to take 30 transactions in one request than 30 requests. This delays no call: a
-batch leaves with the turn in which it was gathered, and a transaction that is alone goes as it always did. Each keeps
-its own request id and its own outcome; they are not atomic together, and may be applied in any order.
+One request with 30 transactions costs a node several times less than 30 requests. Batching adds no delay: a batch is
+sent as soon as the iteration that gathered it ends, and a single transaction is sent as an ordinary commit. Each
+transaction keeps its own request id and its own outcome. A batch is not atomic, and its transactions may be applied in
+any order.
 
-Whatever the answer does not settle for one of them, it goes on alone: asked again, at other nodes, until its time is
-over (see :mod:`.connection`).
+A transaction that fails with a retryable error is retried individually, at other nodes, until its deadline (see
+:mod:`gostore.client.connection`).
 """
 
 from __future__ import annotations
@@ -20,25 +21,27 @@ if TYPE_CHECKING:
     from gostore.client.connection import Connection
 
 BATCH_MAX: Final = 64
-"""Transactions in one call. More would delay the first of them, and hardly be cheaper."""
+"""The maximum number of transactions in one request. More would delay the first one and save little."""
 
 BATCH_SIZE_BYTES_MAX: Final = 64 * 1024
-"""Of one call; a larger transaction goes alone."""
+"""The maximum size of one batch of transactions. A larger transaction is sent individually."""
 
 AGAIN: Final = (Unreachable, Unavailable, Timeout, Forgotten)
-"""Errors after which another node may be asked."""
+"""The errors after which a commit may be retried at another node."""
 
 ALONE: Final = object()
-"""The answer to a transaction that was the only one of its turn: nothing was sent yet."""
+"""A sentinel result: the transaction was the only one in its batch, so it was not sent and the caller sends it."""
 
 Item = tuple[list[Any], list[Any], list[Any]]
-"""(reads, writes, request id), as they travel."""
+"""A transaction in its wire format: ``(reads, writes, request id)``."""
 
 Answers = list[Any]
-"""What became of each of a batch: [[shard, version], ...], an error, or :data:`ALONE`."""
+"""The outcome of each transaction of a batch: ``[[shard, version], ...]``, an error, or :data:`ALONE`."""
 
 
 class _CommitBatch:
+    """The serialized transactions of one request, with a future for the outcome of each."""
+
     __slots__ = ("answers", "items", "size")
 
     def __init__(self) -> None:
@@ -48,37 +51,38 @@ class _CommitBatch:
 
 
 class Commits:
-    """Of one connection."""
+    """Batches the concurrent commits of one connection into shared requests."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._gathering: dict[str | None, _CommitBatch] = {}
 
     async def commit(self, item: Item, via: str | None, timeout_s: float | None, *, repeated: bool = False) -> Any:
-        """What the cluster answers: [[shard, version], ...]. Raises as :meth:`Connection.call`.
+        """Commit a transaction and return the cluster's reply, ``[[shard, version], ...]``.
 
-        ``repeated``: it was sent before, and may have had its effect.
+        ``repeated`` says that the transaction was sent before and may have taken effect. Raises the same errors as
+        :meth:`Connection.call`.
         """
         try:
             packed = wire.pack(item)
         except (TypeError, ValueError, OverflowError) as error:
             raise BadRequest(f"a value cannot be sent: {error}") from None
         if repeated or timeout_s is not None or len(packed) > BATCH_SIZE_BYTES_MAX:
-            before = Timeout("no node was asked; an earlier attempt may have succeeded") if repeated else None
-            return await self._alone(item, via, timeout_s, after=before)
+            earlier_error = Timeout("no node was asked; an earlier attempt may have succeeded") if repeated else None
+            return await self._commit_single(item, via, timeout_s, after=earlier_error)
         loop = asyncio.get_running_loop()
-        begun_s = loop.time()
+        start_s = loop.time()
         answer = await self._gather(packed, via, loop)
         if answer is ALONE:
-            return await self._alone(item, via, None)
+            return await self._commit_single(item, via, None)
         if not isinstance(answer, GoStoreError):
             return answer
-        left_s = self._connection.timeout_s - (loop.time() - begun_s)
+        left_s = self._connection.timeout_s - (loop.time() - start_s)
         if not isinstance(answer, AGAIN) or left_s <= 0.0:
             raise answer
-        return await self._alone(item, via, left_s, after=answer)
+        return await self._commit_single(item, via, left_s, after=answer)
 
-    async def _alone(
+    async def _commit_single(
         self, item: Item, via: str | None, timeout_s: float | None, after: GoStoreError | None = None
     ) -> Any:
         first = None
@@ -91,7 +95,7 @@ class Commits:
         return reply.value
 
     def _gather(self, packed: bytes, via: str | None, loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
-        """Add a transaction to the batch of this turn. The future gets its answer, an error, or :data:`ALONE`."""
+        """Add a transaction to the current batch. Return a future for its reply, its error, or :data:`ALONE`."""
         batch = self._gathering.get(via)
         if batch is None or len(batch.items) >= BATCH_MAX or batch.size + len(packed) > BATCH_SIZE_BYTES_MAX:
             batch = self._gathering[via] = _CommitBatch()
@@ -106,16 +110,16 @@ class Commits:
         if self._gathering.get(via) is batch:
             del self._gathering[via]
         if len(batch.items) == 1:
-            _tell(batch, [ALONE])
+            _resolve(batch, [ALONE])
             return
         try:
             task = self._connection.env.tasks.start(self._send(via, batch), name="db-commits")
         except RuntimeError:
-            _tell_all(batch, Unavailable("the connection is closed"))
+            _fail_all(batch, Unavailable("the connection is closed"))
             return
-        # However it ends, perhaps before it began: no caller may wait for ever.
+        # No caller may wait forever, even if the task is cancelled before it starts.
         task.add_done_callback(
-            lambda _: _tell_all(
+            lambda _: _fail_all(
                 batch, Timeout("the connection was closed before the answer arrived; the commit may have succeeded")
             )
         )
@@ -126,19 +130,19 @@ class Commits:
                 "db", "commits", batch.items, via=via, repeatable=True, tells_repeats=True
             )
         except GoStoreError as error:
-            _tell_all(batch, error)
+            _fail_all(batch, error)
         else:
-            _tell(batch, [value if error is None else error_from_wire(error) for value, error in reply.value])
+            _resolve(batch, [value if error is None else error_from_wire(error) for value, error in reply.value])
 
 
-def _tell_all(batch: _CommitBatch, error: GoStoreError) -> None:
+def _fail_all(batch: _CommitBatch, error: GoStoreError) -> None:
     if all(future.done() for future in batch.answers):
         return
-    told = error.to_wire()  # each caller needs an error of its own
-    _tell(batch, [error_from_wire(told) for _ in batch.items])
+    serialized = error.to_wire()  # Each caller needs its own exception object.
+    _resolve(batch, [error_from_wire(serialized) for _ in batch.items])
 
 
-def _tell(batch: _CommitBatch, answers: Answers) -> None:
+def _resolve(batch: _CommitBatch, answers: Answers) -> None:
     for future, answer in zip(batch.answers, answers, strict=True):
         if not future.done():
             future.set_result(answer)

@@ -1,7 +1,8 @@
-"""What a testbed waits for: conditions on the statuses of the nodes, as pure functions.
+"""The conditions that a testbed can wait for, as pure functions of the nodes' status reports.
 
-Each takes the answers of the nodes that run (a status, or the error instead of one) and gives what is still missing, as
-(node, reason) pairs that complete a sentence: ``("n3", "is joining")``. Empty means that the condition holds.
+Each function takes the replies of the running nodes (a status, or the error that came instead). It returns the reasons
+why the condition does not hold yet, as ``(node, reason)`` pairs that read as a sentence: ``("n3", "is joining")``. An
+empty list means that the condition holds.
 """
 
 from __future__ import annotations
@@ -19,11 +20,12 @@ Condition = Callable[[Statuses], Missing]
 
 
 def good_ones(statuses: Statuses) -> dict[str, Status]:
+    """Return the statuses of the nodes that replied, without the errors."""
     return {name: status for name, status in statuses.items() if not isinstance(status, GoStoreError)}
 
 
 def silent(statuses: Statuses) -> Missing:
-    """Nodes that did not answer."""
+    """Return a ``(node, reason)`` pair for each node that did not reply."""
     return [
         (name, f"does not answer ({status.code})")
         for name, status in statuses.items()
@@ -32,16 +34,20 @@ def silent(statuses: Statuses) -> Missing:
 
 
 def not_ready(statuses: Statuses) -> Missing:
-    """Ready: everybody is online, sees all others online, has the same epoch and a master, and all masters vote."""
-    return _explained(_not_online(statuses) or _not_voting(statuses), statuses)
+    """Return the reasons why the cluster is not ready yet.
+
+    The cluster is ready when every node is online, sees all others as online, has the same epoch and knows the master,
+    and all members of the masters' group vote.
+    """
+    return _with_quorum_loss(_not_online(statuses) or _not_voting(statuses), statuses)
 
 
 def _not_online(statuses: Statuses) -> Missing:
-    missing, good = silent(statuses), good_ones(statuses)
-    leading = newest(good)
-    epoch = good[leading]["epoch"] if leading is not None else 0
-    for name, status in good.items():
-        unseen = [other for other in statuses if _seen(status, other) != "online"]
+    missing, replies = silent(statuses), good_ones(statuses)
+    newest_node = newest(replies)
+    epoch = replies[newest_node]["epoch"] if newest_node is not None else 0
+    for name, status in replies.items():
+        unseen = [other for other in statuses if _state_seen(status, other) != "online"]
         if status["state"] != "online":
             missing.append((name, f"is {status['state']}"))
         elif status["epoch"] < epoch:
@@ -54,44 +60,51 @@ def _not_online(statuses: Statuses) -> Missing:
 
 
 def _not_voting(statuses: Statuses) -> Missing:
-    """The leader of the masters' group knows whether all vote who should; while a majority runs there will be one."""
-    told = _voting(statuses)
-    leaders = [name for name, voting in told.items() if voting["leads"]]
-    if told and not leaders and _lost(statuses) is None:
-        return [(next(iter(told)), "waits for an election in the masters' group")]
+    """Return the reasons why the masters' group does not have its full set of voters yet.
+
+    Only the group's leader knows this. While a majority is running, a leader will be elected.
+    """
+    voting_reports = _voting(statuses)
+    leaders = [name for name, voting in voting_reports.items() if voting["leads"]]
+    if voting_reports and not leaders and _lost_quorum(statuses) is None:
+        return [(next(iter(voting_reports)), "waits for an election in the masters' group")]
     return [
-        (name, f"changes the masters' group; its voters are {', '.join(told[name]['voters'])} now")
+        (name, f"changes the masters' group; its voters are {', '.join(voting_reports[name]['voters'])} now")
         for name in leaders
-        if not told[name]["complete"]
+        if not voting_reports[name]["complete"]
     ]
 
 
 def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
-    """Settled: ready, no node sees one of the ``gone`` ones as online, and no node has work left."""
+    """Return the reasons why the cluster has not settled yet.
+
+    The cluster has settled when it is ready, no node sees a node of ``gone`` as online, and no node has background work
+    left.
+    """
     missing, gone = _not_online(statuses) or _not_voting(statuses), list(gone)
     for name, status in good_ones(statuses).items():
-        missing += [(name, f"still sees {other} as online") for other in gone if _seen(status, other) == "online"]
+        missing += [(name, f"still sees {other} as online") for other in gone if _state_seen(status, other) == "online"]
         missing += [(name, reason) for reason in status["unsettled"]]
-    return _explained(missing, statuses)
+    return _with_quorum_loss(missing, statuses)
 
 
 def not_seen_as(node: str, state: str) -> Condition:
-    """All others think that ``node`` is in ``state``."""
+    """Return the condition that all other nodes see ``node`` in ``state``."""
 
     def missing(statuses: Statuses) -> Missing:
         others = {name: status for name, status in statuses.items() if name != node}
         different = [
-            (name, f"sees {node} as {_seen(status, node)}")
+            (name, f"sees {node} as {_state_seen(status, node)}")
             for name, status in good_ones(others).items()
-            if _seen(status, node) != state
+            if _state_seen(status, node) != state
         ]
-        return _explained(silent(others) + different, statuses)
+        return _with_quorum_loss(silent(others) + different, statuses)
 
     return missing
 
 
 def not_at_epoch(epoch: int) -> Condition:
-    """All have installed this epoch, or a later one."""
+    """Return the condition that all nodes have installed this membership epoch or a later one."""
 
     def missing(statuses: Statuses) -> Missing:
         behind = [
@@ -99,24 +112,27 @@ def not_at_epoch(epoch: int) -> Condition:
             for name, status in good_ones(statuses).items()
             if status["epoch"] < epoch
         ]
-        return _explained(silent(statuses) + behind, statuses)
+        return _with_quorum_loss(silent(statuses) + behind, statuses)
 
     return missing
 
 
-def _explained(missing: Missing, statuses: Statuses) -> Missing:
-    """Without a majority of the masters nothing changes in the membership: if so, that is said first."""
-    lost = _lost(statuses) if missing else None
+def _with_quorum_loss(missing: Missing, statuses: Statuses) -> Missing:
+    """Prepend the loss of the masters' quorum, if any, to the reasons: it blocks every membership change."""
+    lost = _lost_quorum(statuses) if missing else None
     return missing if lost is None else [lost, *missing]
 
 
-def _lost(statuses: Statuses) -> tuple[str, str] | None:
-    """The masters' group has lost its majority; one in which a single member decides loses it with that member."""
-    told = _voting(statuses)
-    name = newest({node: status for node, status in good_ones(statuses).items() if node in told})
+def _lost_quorum(statuses: Statuses) -> tuple[str, str] | None:
+    """Return a ``(node, reason)`` pair if the masters' group has lost its quorum, otherwise None.
+
+    A group with a single voter loses its quorum with that voter.
+    """
+    voting_reports = _voting(statuses)
+    name = newest({node: status for node, status in good_ones(statuses).items() if node in voting_reports})
     if name is None:
         return None
-    voters = told[name]["voters"]
+    voters = voting_reports[name]["voters"]
     down = [voter for voter in voters if voter not in statuses]
     if not down or 2 * len(down) < len(voters):
         return None
@@ -129,10 +145,10 @@ def _voting(statuses: Statuses) -> dict[str, Status]:
 
 
 def describe(missing: Missing, shown_max: int = 8) -> str:
-    """``n3 is joining; n4 does not answer (timeout); and 2 more``."""
+    """Format the reasons as one line, such as ``n3 is joining; n4 does not answer (timeout); and 2 more``."""
     shown = [f"{name} {reason}" for name, reason in missing[:shown_max]]
     return "; ".join(shown + ([f"and {len(missing) - shown_max} more"] if len(missing) > shown_max else []))
 
 
-def _seen(status: Status, node: str) -> str:
+def _state_seen(status: Status, node: str) -> str:
     return str(status["members"].get(node, {}).get("state", "unknown"))

@@ -1,9 +1,9 @@
-"""A client's way to a cluster: an endpoint of its own, the members it knows, and which of them to ask.
+"""A client's connection to a cluster: its RPC endpoint, the list of members, node selection and retries.
 
-Any node takes any call, so a client spreads its calls over the members and goes on to the next when one does not
-answer. What it may do then depends on the call. A read is asked again anywhere. A write is asked again only when the
-error says that it surely did not happen (``definite``): after a time-out this is unknown, and the caller gets that
-error rather than a second write.
+Any node can serve any call, so a client spreads its calls over the members and fails over to the next when one does not
+reply. The retry policy depends on the call. A read can be retried at any node. A write that is not idempotent is
+retried only if the error is ``definite``, meaning that the write certainly did not happen. After a timeout the outcome
+is unknown, so the caller gets the error instead of a possible duplicate write.
 """
 
 from __future__ import annotations
@@ -29,73 +29,91 @@ from gostore.core.ports import Disk
 from gostore.env import Env, RealClock, has_aes, real_rng
 
 TIMEOUT_S: Final = 30.0
-"""Deadline of a call that names none: long enough to sit out the loss of a node."""
+"""The default timeout of a call, in seconds. It is long enough for the cluster to recover from a node failure."""
 
 PATIENCE_S: Final = 1.5
-"""How long to wait for a node before asking the next one. For a write, this applies only until it has been sent.
-Shorter: a dead node costs less time. Longer: fewer reads are done twice on a busy machine."""
+"""How long to wait for a node before failing over to the next one, in seconds.
+
+For a write, this applies only until the request has been sent. With a shorter wait, a dead node costs less time. With a
+longer one, fewer reads are duplicated on a busy machine.
+"""
 
 SLOW_LINK_BYTES_S: Final = 1024 * 1024
-"""A request with content may take this much longer. Smaller: large writes are not repeated over slow links; larger: a
-dead node costs a large write less."""
+"""The lowest bandwidth to expect, in bytes per second. A request's payload size divided by it is added to the wait.
+
+With a smaller value, large writes are not retried needlessly on slow links. With a larger one, a dead node delays a
+large write less.
+"""
 
 PING_S: Final = 0.3
-"""A node with a long call is pinged this often. Shorter: its death is noticed sooner; longer: fewer packets."""
+"""The interval between liveness pings to a node that is serving a long call, in seconds.
+
+A shorter interval detects the node's failure sooner; a longer one sends fewer packets.
+"""
 
 PING_PATIENCE_S: Final = 1.2
-"""How long the answer to such a ping may take."""
+"""The timeout of a liveness ping during a long call, in seconds."""
 
 PING_HOPS: Final = 3
-"""Messages and timers that a ping waits for; see ``HOPS``."""
+"""The number of sequential messages and timers in a ping. It scales the ping's timeout, as :data:`HOPS` does."""
 
 SILENT: Final = 3
-"""The patience doubles after this many unanswered attempts, because the operation seems to be slow on every node."""
+"""The number of timeouts after which a call doubles its wait per node, as the operation seems slow on every node."""
 
 HOPS: Final = 6
-"""Messages that a read needs: to a node, to the leader, to a quorum, and back. On a busy machine, each takes long."""
+"""The number of sequential messages in a read: to a node, to the leader, to a quorum, and back.
+
+It scales the wait per node on a busy machine, where scheduling lag delays each message.
+"""
 
 SHUN_S: Final = (1.0, 15.0)
-"""A node that did not answer is asked last until it answers a ping: first and longest pause before one."""
+"""The initial and the maximum pause between pings to an unresponsive node, in seconds.
+
+The node is tried last for every call until it replies to a ping.
+"""
 
 STAGGER_S: Final = 0.3
-"""How long one member may take over the list of members before the next is asked as well."""
+"""How long to wait for one node's list of members before also querying the next node, in seconds."""
 
 BACKOFF_S: Final = (0.02, 0.5)
-"""First and longest pause before the members are asked again, when none could help; it doubles."""
+"""The initial and the maximum backoff, in seconds, after a call has failed at every member. It doubles each round."""
 
 SERVED_BY_ALL: Final = frozenset({"admin", "db", "fs"})
-"""What each node of a cluster serves, once it has started."""
+"""The services that every node offers once it has finished starting."""
 
 REFRESH_S: Final = 5.0
-"""How old the list of members may be before a call that failed asks for it anew."""
+"""The age, in seconds, above which a failed call refreshes the list of members."""
 
 
 class Starting(Unavailable):
-    """A node has started, and is no member of its cluster yet: nothing has happened there."""
+    """The error for a node that is running but has not joined its cluster yet. The call had no effect there."""
 
     def __init__(self, node: str | Address) -> None:
         super().__init__(f"{node} is starting, and serves nothing yet")
 
 
 class NoDisk:
-    """A client has none."""
+    """A placeholder for the disk in a client's environment. Clients have no disk, so every access raises."""
 
     def __getattr__(self, name: str) -> Any:
         raise AssertionError(f"a client has no disk (asked for {name})")
 
 
 def client_env() -> Env:
-    """The environment of a client's endpoint; its name is random, so that no two clients are one to the nodes."""
+    """Create the environment for a client's endpoint, with a random name so that nodes can tell clients apart."""
     name = f"client-{secrets.token_hex(6)}"
     log = logging.getLogger(f"gostore.{name}")
     return Env(name, RealClock(), real_rng(), cast(Disk, NoDisk()), log, aes=has_aes())
 
 
 class Connection:
-    """Calls into one cluster, from the loop it was opened on. It is also comm's resolver of names.
+    """Sends calls to one cluster, with failover and retries. Use it only on the event loop that opened it.
 
-    ``members``: name -> address, as far as known; ``seeds``: addresses to learn them from. ``endpoint``: one that is
-    there already, of a node that is a client of its own cluster. ``direct``: ask the leader of a key first.
+    It also resolves node names to addresses for its endpoint.
+
+    ``members``: the known members' addresses by name. ``seeds``: addresses from which to learn the members.
+    ``endpoint``: an existing endpoint to use, for a node that is a client of its own cluster. ``direct``: send a
+    request to the leader of its key's shard first.
     """
 
     def __init__(
@@ -126,9 +144,10 @@ class Connection:
             client=True,
         )
         self._turn = 0
-        life = f"{self.endpoint.name}.{self.endpoint.incarnation}"  # a node that restarts counts from 1 again
-        self.requests = RequestIds(life)
-        self.file_requests = RequestIds(f"{life}.files")
+        # A restarted node numbers its requests from 1 again, so the id includes the incarnation.
+        client_id = f"{self.endpoint.name}.{self.endpoint.incarnation}"
+        self.requests = RequestIds(client_id)
+        self.file_requests = RequestIds(f"{client_id}.files")
         self._shunned: dict[str, None] = {}
         self._ended: dict[str, None] = {}
         self._refreshed_s = 0.0
@@ -139,7 +158,7 @@ class Connection:
         self._routes = Routes(self) if direct else None
         self.window = Window()
         self.is_usable: Callable[[str], bool] = lambda name: True
-        """A testbed knows which nodes it killed or paused; others are asked only when nothing is left."""
+        """A predicate that is false for a node that the testbed has killed or paused. Such a node is tried last."""
 
     def address(self, name: str) -> Address | None:
         return self.members.get(name)
@@ -149,7 +168,7 @@ class Connection:
         await self.endpoint.start()
 
     async def close(self) -> None:
-        """Calls that wait for an answer end; none is sent again."""
+        """Close the connection. Calls in flight fail and are not retried."""
         self._closed = True
         await self.endpoint.stop()
         await self.env.tasks.stop()
@@ -157,22 +176,24 @@ class Connection:
     # members
 
     async def refresh(self, timeout_s: float = TIMEOUT_S) -> None:
-        """Learn the members from one that answers. Raises the last error when none does.
+        """Fetch the list of members from the first node that replies. Raises the last error if none does.
 
-        One is asked after the other, without waiting for those that are silent.
+        The requests are staggered by :data:`STAGGER_S`, so that an unresponsive node does not block the others.
         """
-        asked: list[str | Address] = [*self._order(), *self.seeds]
+        candidates: list[str | Address] = [*self._order(), *self.seeds]
         last: GoStoreError = Unreachable("no member of the cluster is known; give its HOST:PORT")
         deadline_s = asyncio.get_running_loop().time() + timeout_s
         running: dict[asyncio.Task[Reply], str | Address] = {}
         try:
-            while asked or running:
-                if asked:
+            while candidates or running:
+                if candidates:
                     left_s = max(deadline_s - asyncio.get_running_loop().time(), 0.01)
-                    to = asked.pop(0)
+                    to = candidates.pop(0)
                     call = self._send(to, "admin", "status", timeout_s=left_s)
                     running[asyncio.ensure_future(call)] = to
-                await asyncio.wait(running, timeout=STAGGER_S if asked else None, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(
+                    running, timeout=STAGGER_S if candidates else None, return_when=asyncio.FIRST_COMPLETED
+                )
                 for task in [task for task in running if task.done()]:
                     to = running.pop(task)
                     try:
@@ -183,7 +204,7 @@ class Connection:
                         last = error
                         if asyncio.get_running_loop().time() + STAGGER_S < deadline_s:
                             await asyncio.sleep(STAGGER_S)
-                            asked.append(to)
+                            candidates.append(to)
                     except (Timeout, Unreachable, Unavailable) as error:
                         last = error
                     else:
@@ -196,7 +217,7 @@ class Connection:
             await asyncio.gather(*running, return_exceptions=True)
 
     def learn(self, status: Mapping[str, Any]) -> None:
-        """Take the members from a node's status; those that left are forgotten."""
+        """Update the members and the limits from a node's status. Members that have left are removed."""
         self._refreshed_s = asyncio.get_running_loop().time()
         self.limits = Limits.from_wire(status["limits"])
         for name, member in status["members"].items():
@@ -208,21 +229,24 @@ class Connection:
                 self.shun(name)
 
     def started(self, name: str, address: Address) -> None:
-        """A node runs at this address from now on."""
+        """Record that a node has started at this address, and clear its earlier failures."""
         self._shunned.pop(name, None)
         self._ended.pop(name, None)
         self.members[name] = address
 
     def ended(self, name: str) -> None:
-        """A node's process has ended: calls to it end now, not at their deadline."""
+        """Record that a node's process has exited, so that calls to it fail at once instead of timing out."""
         self._ended[name] = None
         self.endpoint.forget(name)
 
     # calls
 
     async def _send(self, to: str | Address, service: str, function: str, *args: Any, **options: Any) -> Reply:
-        """As :meth:`.Endpoint.call`. Raises :class:`Starting` for what any node will do once it has started: as the
-        last word on a write, an unknown service would hide that an earlier attempt may have had its effect."""
+        """Send one request, like :meth:`.Endpoint.call`. Raises :class:`Starting` if a built-in service is not up yet.
+
+        ``UnknownService`` is not retried. As the final error of a write, it would hide that an earlier attempt may have
+        taken effect.
+        """
         try:
             return await self.endpoint.call(to, service, function, *args, **options)
         except UnknownService:
@@ -241,17 +265,19 @@ class Connection:
         patience_s: float | None = None,
         repeatable: bool = False,
     ) -> Reply:
-        """Ask this node and no other, once. Raises what it raises, :class:`Timeout`, :class:`Unreachable`.
+        """Send one request to ``node``, without failover or retries, and return the reply.
 
-        ``patience_s``: give up when the node is silent for so long before the request could be sent; with
-        ``repeatable``, also afterwards.
+        ``patience_s``: give up if the node is unresponsive for this long before the request could be sent; with
+        ``repeatable``, also after it was sent. Raises the remote function's error, :class:`Timeout` or
+        :class:`Unreachable`.
         """
         await self._check_node(node)
         wait_s = TIMEOUT_S if timeout_s is None else timeout_s
         reply = await self._send(
             node, service, function, *args, data=data, timeout_s=wait_s, patience_s=patience_s, repeatable=repeatable
         )
-        if (service, function) == ("admin", "status") and "limits" in reply.value:  # not of a protocol's node
+        # The status of a protocol node has no limits.
+        if (service, function) == ("admin", "status") and "limits" in reply.value:
             self.limits = Limits.from_wire(reply.value["limits"])
         return reply
 
@@ -265,27 +291,25 @@ class Connection:
         data: bytes | memoryview = b"",
         timeout_s: float | None = None,
     ) -> Reply:
-        """As :meth:`call_node`, for what may take long: a node that stops answering pings ends the call early.
+        """Send a long-running request like :meth:`call_node`, but fail early if the node stops replying to pings.
 
-        ``what`` the call is about, for the error.
+        ``what`` names the subject of the call, such as a path, in the error message.
         """
         call = asyncio.ensure_future(self.call_node(node, service, function, *args, data=data, timeout_s=timeout_s))
-        silence = asyncio.ensure_future(self._silence(node, len(data) / SLOW_LINK_BYTES_S))
+        silence = asyncio.ensure_future(self._wait_unresponsive(node, len(data) / SLOW_LINK_BYTES_S))
         try:
             await asyncio.wait([call, silence], return_when=asyncio.FIRST_COMPLETED)
             if call.done():
                 return call.result()
             self.shun(node)
-            raise Timeout(
-                f"{node} stopped answering during {function} of {what}, of which a part may be done; try again"
-            )
+            raise Timeout(f"{node} stopped answering during {function} of {what}, which may be partly done; try again")
         finally:
             call.cancel()
             silence.cancel()
             await asyncio.wait([call, silence])
 
-    async def _silence(self, node: str, extra_s: float) -> None:
-        """Return when the node does not answer a ping, or when the other nodes do not answer it."""
+    async def _wait_unresponsive(self, node: str, extra_s: float) -> None:
+        """Ping the node repeatedly. Return when a ping fails or the node reports that it is cut off from the others."""
         while True:
             await asyncio.sleep(PING_S)
             try:
@@ -310,13 +334,13 @@ class Connection:
         first: str | None = None,
         alive: str = "",
     ) -> Reply:
-        """Ask whichever node can help, one after the other, round and round until the time is over.
+        """Send a request to the cluster and return the reply, trying the members in turn until the timeout expires.
 
-        ``repeatable``: running twice does no harm (reads, commits that carry a request id). ``tells_repeats``: the
-        function takes a last argument that says whether an earlier attempt may have had its effect. ``via``: this node
-        only. ``after``: what came of an attempt that was made already. ``first``: the node to ask before the others.
-        ``alive``: what the call is about, if it may take long: another node is asked only when this one does not answer
-        pings.
+        ``repeatable``: the call is idempotent (a read, or a commit with a request id), so it may be retried after an
+        indefinite error. ``tells_repeats``: the remote function takes a last argument that says whether an earlier
+        attempt may have taken effect. ``via``: use only this node. ``after``: the error of an attempt that the caller
+        has already made. ``first``: the node to try first. ``alive``: the subject of a long-running call, for error
+        messages; such a call fails over only when its node stops replying to pings.
         """
         wait_s = TIMEOUT_S if timeout_s is None else timeout_s
         ask = partial(
@@ -345,7 +369,7 @@ class Connection:
             await self._check_node(via)
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
-        # A silent node must not use up all the time; but what takes long everywhere gets longer.
+        # An unresponsive node must not use up the whole timeout, but the wait grows if every node is slow.
         pause_s, silent = BACKOFF_S[0], 0
         last, all_definite = after, after is None or after.definite
         while True:
@@ -375,13 +399,16 @@ class Connection:
                     if not isinstance(error, Unavailable):
                         self.shun(node)
             if loop.time() + pause_s >= deadline_s:
-                raise self._final(last, all_definite)
+                raise self._final_error(last, all_definite)
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, BACKOFF_S[1])
             await self._refresh_if_old(deadline_s)
 
-    def _final(self, last: GoStoreError | None, all_definite: bool) -> GoStoreError:
-        """The error of the last attempt, unless that would hide that an earlier one may have had its effect."""
+    def _final_error(self, last: GoStoreError | None, all_definite: bool) -> GoStoreError:
+        """Return the error to raise once all attempts have failed.
+
+        This is the last error, or a ``Timeout`` if that error is definite but an earlier attempt may have taken effect.
+        """
         if last is None:
             return Unreachable("no member of the cluster is known")
         if last.definite and not all_definite:
@@ -389,7 +416,7 @@ class Connection:
         return last
 
     async def _check_node(self, node: str) -> None:
-        """Raises unless it is a member; one that is unknown may be new."""
+        """Raise an error unless ``node`` is a running member. For an unknown name, refresh the members first."""
         if node in self._ended:
             raise Unreachable(f"{node} does not run")
         if node not in self.members:
@@ -406,12 +433,12 @@ class Connection:
         try:
             await self.refresh(min(PATIENCE_S, deadline_s - now_s))
         except GoStoreError:
-            pass  # the members that are known are asked again
+            pass  # Keep using the known members.
 
     def pick(self, first: str | None = None) -> str:
-        """The node to ask next, for what must stay with one node. Raises :class:`Unreachable` when none is known.
+        """Choose a node for an operation that must stay with one node, preferring ``first`` if it is usable.
 
-        ``first``: this one, if it is usable.
+        Raises :class:`Unreachable` if no member is known.
         """
         order = self._order(first)
         if not order:
@@ -419,23 +446,26 @@ class Connection:
         return order[0]
 
     def shun(self, node: str) -> None:
-        """It did not answer: ask others first, until it answers a ping (no call of a user has to find that out)."""
+        """Mark a node as unresponsive, so that it is tried last until it replies to a background ping.
+
+        The pings spare the user's calls from finding out whether the node is back.
+        """
         if node in self._shunned:
             return
         self._shunned[node] = None
         try:
-            self.env.tasks.start(self._look_after(node), name=f"look after {node}")
-        except RuntimeError:  # the connection is being closed
+            self.env.tasks.start(self._ping_until_back(node), name=f"look after {node}")
+        except RuntimeError:  # The connection is closing.
             pass
 
-    async def _look_after(self, node: str) -> None:
+    async def _ping_until_back(self, node: str) -> None:
         pause_s = SHUN_S[0]
         while True:
             await asyncio.sleep(pause_s)
             if node not in self._shunned or node not in self.members:
                 break
             pause_s = min(2 * pause_s, SHUN_S[1])
-            # It may run at another address by now, or be a member no more: the others know.
+            # The node may have moved to another address or left the cluster. The other members know.
             await self._refresh_if_old(asyncio.get_running_loop().time() + PATIENCE_S)
             try:
                 await self.endpoint.call(node, "admin", "ping", timeout_s=PATIENCE_S)
@@ -445,16 +475,17 @@ class Connection:
         self._shunned.pop(node, None)
 
     def leader(self, container: str, key: str) -> str | None:
-        """The node to ask first for an object; None: any."""
+        """Return the cached leader of the object's shard, which should be tried first, or None if any node will do."""
         return None if self._routes is None else self._routes.leader(container, key)
 
     def _order(self, first: str | None = None) -> list[str]:
-        """All members: usable ones first, a different one in front each time; then those that did not answer.
+        """Return all members in the order in which to try them.
 
-        ``first``: in front, if it is usable.
+        Responsive members come first, in round-robin order and with ``first`` in front. Unresponsive members follow,
+        and then those that the testbed has killed or paused.
         """
         names = list(self.members)
         self._turn += 1
         start = self._turn % len(names) if names else 0
-        turned = names[start:] + names[:start]
-        return sorted(turned, key=lambda name: (not self.is_usable(name), name in self._shunned, name != first))
+        rotated = names[start:] + names[:start]
+        return sorted(rotated, key=lambda name: (not self.is_usable(name), name in self._shunned, name != first))

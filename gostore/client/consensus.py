@@ -1,7 +1,8 @@
-"""The consensus groups of a cluster, made of what each node says of those that it is in (``admin.groups``).
+"""Merges the nodes' reports on their Raft groups (``admin.groups``) into one cluster-wide view of each group.
 
-Pure. Every node is asked at a slightly different moment, and some do not answer. So where a log stands is taken from
-the leader, who has one moment for all (``match``), and from the replica itself only where the leader does not know.
+The functions are pure. Each node reports at a slightly different moment, and some do not reply. A replica's log
+position is therefore taken from the leader, which reports all followers at one moment (``match``). The replica's own
+report is used only if the leader does not know the position.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ Told = Mapping[str, Mapping[str, Any]]
 
 
 def merged_groups(told: Told, *, fresh: Collection[str], alive: Collection[str]) -> list[dict[str, Any]]:
-    """The snapshot's ``groups``; the schema is in :mod:`gostore.viz.graph`.
+    """Merge the nodes' reports into the ``groups`` of a cluster snapshot. :mod:`gostore.viz.graph` has the schema.
 
-    ``told``: node -> its latest answer. ``fresh``: whose answer is of now. ``alive``: who could answer, being neither
-    dead nor paused.
+    ``told``: each node's latest report. ``fresh``: the nodes whose report is current. ``alive``: the nodes that are
+    neither dead nor paused.
     """
     groups: dict[str, dict[str, Mapping[str, Any]]] = {}
     for node, answer in told.items():
@@ -35,7 +36,7 @@ def merged_groups(told: Told, *, fresh: Collection[str], alive: Collection[str])
 
 
 def with_leader(group: dict[str, Any], leader: str, term: int) -> dict[str, Any]:
-    """The group after the news that ``leader`` has won ``term``; the same object when that is no news."""
+    """Return the group updated for the election of ``leader`` in ``term``, or the same object if that is not new."""
     if term < group["term"] or (term == group["term"] and group["leader"] is not None):
         return group
     replicas = {
@@ -46,26 +47,28 @@ def with_leader(group: dict[str, Any], leader: str, term: int) -> dict[str, Any]
 
 
 def _natural(name: str) -> tuple[str, int]:
-    """``shard 10`` comes after ``shard 9``."""
+    """Return a natural sort key, so that ``shard 10`` sorts after ``shard 9``."""
     text = name.rstrip("0123456789")
     return text, int(name[len(text) :] or 0)
 
 
-def _merged(name: str, told: Told, fresh: Collection[str], alive: Collection[str]) -> dict[str, Any]:
-    heard = {node: one for node, one in told.items() if node in fresh}
-    leader = _leader(heard, alive)
-    leads = leader is not None and leader in heard
-    best = heard[leader] if leader is not None and leads else _furthest(heard or told)
+def _merged(name: str, reports: Told, fresh: Collection[str], alive: Collection[str]) -> dict[str, Any]:
+    fresh_reports = {node: report for node, report in reports.items() if node in fresh}
+    leader = _leader(fresh_reports, alive)
+    leads = leader is not None and leader in fresh_reports
+    best = fresh_reports[leader] if leader is not None and leads else _furthest(fresh_reports or reports)
     followers: Mapping[str, Mapping[str, Any]] = best["followers"] if leads else {}
     members = dict.fromkeys([*best["voters"], *best["learners"], *best["outgoing"]])
-    # Who is no member any more is shown as long as it says that it holds a copy.
-    nodes = [*members, *(node for node in heard if node not in members)]
+    # A former member is shown as long as it reports that it holds a replica.
+    nodes = [*members, *(node for node in fresh_reports if node not in members)]
     return {
         "name": name,
         "kind": best["kind"],
-        "state": _state(heard, leader, best["voters"], alive),
+        "state": _state(fresh_reports, leader, best["voters"], alive),
         "leader": leader,
-        "term": max(one["term"] for one in (heard or told).values()) if leader is None else best["term"],
+        "term": max(report["term"] for report in (fresh_reports or reports).values())
+        if leader is None
+        else best["term"],
         "quiet": bool(best["quiet"]),
         "last": best["last"],
         "committed": best["committed"],
@@ -75,7 +78,7 @@ def _merged(name: str, told: Told, fresh: Collection[str], alive: Collection[str
         "decides_alone": _decides_alone(best),
         "replicas": {
             node: {
-                **_position(told.get(node), followers.get(node), best, answers=node in fresh),
+                **_position(reports.get(node), followers.get(node), best, answers=node in fresh),
                 "stale": node not in fresh,
                 "down": node not in alive,
                 "member": node in members,
@@ -86,54 +89,58 @@ def _merged(name: str, told: Told, fresh: Collection[str], alive: Collection[str
 
 
 def _decides_alone(group: Mapping[str, Any]) -> str | None:
-    """The only voter: the group ends with this node. While the voters change, the old ones must agree too."""
+    """Return the group's only voter, whose loss stops the group, or None if there are several.
+
+    During a membership change, the outgoing voters count too.
+    """
     voters = {*group["voters"], *group["outgoing"]}
     return str(group["voters"][0]) if len(voters) == 1 else None
 
 
-def _leader(heard: Told, alive: Collection[str]) -> str | None:
-    """Who leads in the highest term: who says so of itself, or whom others follow, if it lives and is slow to answer.
+def _leader(fresh_reports: Told, alive: Collection[str]) -> str | None:
+    """Return the group's leader in the highest term, or None.
 
-    No node whose process is dead or paused: others follow it until they notice, and that is an election to come.
+    This is a node that reports itself as leader, or a live node that has not replied yet and that others follow. A dead
+    or paused node is never returned: others follow it only until they notice and hold an election.
     """
-    claims = [(one["term"], node) for node, one in heard.items() if one["role"] == LEADER]
+    claims = [(report["term"], node) for node, report in fresh_reports.items() if report["role"] == LEADER]
     claims += [
-        (one["term"], one["leader"])
-        for one in heard.values()
-        if one["leader"] is not None and one["leader"] in alive and one["leader"] not in heard
+        (report["term"], report["leader"])
+        for report in fresh_reports.values()
+        if report["leader"] is not None and report["leader"] in alive and report["leader"] not in fresh_reports
     ]
     return max(claims)[1] if claims else None
 
 
-def _furthest(told: Told) -> Mapping[str, Any]:
-    return max(told.values(), key=lambda one: (one["term"], one["committed"]))
+def _furthest(reports: Told) -> Mapping[str, Any]:
+    return max(reports.values(), key=lambda report: (report["term"], report["committed"]))
 
 
-def _state(heard: Told, leader: str | None, voters: Collection[str], alive: Collection[str]) -> str:
-    if not heard:
+def _state(fresh_reports: Told, leader: str | None, voters: Collection[str], alive: Collection[str]) -> str:
+    if not fresh_reports:
         return UNKNOWN
     if leader is not None:
         return LED
     if 2 * sum(name in alive for name in voters) <= len(voters):
         return NO_QUORUM
-    return ELECTION if any(one["role"] in STANDING for one in heard.values()) else LEADERLESS
+    return ELECTION if any(report["role"] in STANDING for report in fresh_reports.values()) else LEADERLESS
 
 
 def _position(
     own: Mapping[str, Any] | None, seen: Mapping[str, Any] | None, best: Mapping[str, Any], *, answers: bool
 ) -> dict[str, Any]:
-    """What is known of one replica: by itself (``own``), and by the leader (``seen``)."""
-    found = {key: own[key] for key in ("role", "term", "applied", "snapshot", "installed")} if own else {}
-    if own and answers:  # groups of other policies have neither
-        found |= {"vote": own.get("vote"), "timer": own.get("timer")}
-    # A node that answers and does not speak of the group has nothing of it.
+    """Return the state and log position of one replica, from its own report (``own``) and the leader's (``seen``)."""
+    replica = {key: own[key] for key in ("role", "term", "applied", "snapshot", "installed")} if own else {}
+    if own and answers:  # Groups of other replication policies have neither field.
+        replica |= {"vote": own.get("vote"), "timer": own.get("timer")}
+    # A node that replies without mentioning the group holds none of its log.
     last = min(own["last"], best["last"]) if own else 0 if answers else None
     if seen is None:
-        return {**found, "last": last, "state": None}
+        return {**replica, "last": last, "state": None}
     if seen["state"] == "replicate" or seen["match"]:
         last = seen["match"]
-    found = {**found, "last": last, "state": seen["state"]}
+    replica = {**replica, "last": last, "state": seen["state"]}
     if "sent_bytes" in seen:
-        found["sent_bytes"] = min(seen["sent_bytes"], best["size_bytes"])
-        found["size_bytes"] = best["size_bytes"]
-    return found
+        replica["sent_bytes"] = min(seen["sent_bytes"], best["size_bytes"])
+        replica["size_bytes"] = best["size_bytes"]
+    return replica

@@ -1,4 +1,4 @@
-"""Why no node of a cluster answers: it does not run, the address is wrong, or the network is in the way."""
+"""Diagnoses why a cluster is unreachable: it is not running, the address is wrong, or the network blocks it."""
 
 from __future__ import annotations
 
@@ -13,43 +13,43 @@ from gostore.comm.probe import Finding, explain, probe
 from gostore.core.address import Address
 
 LOCK: Final = "lock"
-"""The file that a running cluster has locked in its directory, and each running node in its own."""
+"""The name of the lock file that a running cluster holds in its directory, and each running node in its own."""
 
 TOLD_MAX: Final = 5
-"""Addresses that an error explains."""
+"""The maximum number of addresses that are probed and explained in one error message."""
 
 _LOCKS: Final = Path("/proc/locks")
 
 
 def may_run(root: Path) -> bool:
-    """Whether a process of this machine holds a lock in a cluster's directory; True where the system does not tell."""
+    """Return whether a local process holds a lock in the cluster's directory, or True if that cannot be determined."""
     try:
         held = {entry for line in _LOCKS.read_text(encoding="ascii").splitlines() for entry in line.split()}
     except OSError:
         return True
     for file in (root / LOCK, *root.glob(f"*/{LOCK}")):
         try:
-            about = file.stat()
+            file_stat = file.stat()
         except OSError:
             continue
-        if f"{os.major(about.st_dev):02x}:{os.minor(about.st_dev):02x}:{about.st_ino}" in held:
+        if f"{os.major(file_stat.st_dev):02x}:{os.minor(file_stat.st_dev):02x}:{file_stat.st_ino}" in held:
             return True
     return False
 
 
 def not_running(root: Path) -> str:
-    """The error for a directory whose cluster is stopped."""
+    """Return the error message for a stopped cluster in ``root``, with the command that starts it."""
     option = "" if root.name == ".gostore" and root.parent == Path.cwd() else f" --path {shlex.quote(str(root))}"
     return f"the cluster in {root} is not running; start it with: gostore up{option}"
 
 
 async def any_listens(addresses: Iterable[Address]) -> bool:
-    """Whether a connection can be opened to any of the addresses."""
+    """Return whether any of the addresses accepts a TCP connection."""
     return Finding.CONNECTED in await asyncio.gather(*map(probe, addresses))
 
 
 async def why_silent(addresses: Iterable[Address]) -> str:
-    """What an attempt to connect to each address tells, in sentences."""
-    asked = list(dict.fromkeys(addresses))[:TOLD_MAX]
-    findings = await asyncio.gather(*map(probe, asked))
-    return "; ".join(explain(at, finding, udp=False) for at, finding in zip(asked, findings, strict=True))
+    """Probe each address with a connection attempt, and return an explanation of the results for an error message."""
+    probed = list(dict.fromkeys(addresses))[:TOLD_MAX]
+    findings = await asyncio.gather(*map(probe, probed))
+    return "; ".join(explain(at, finding, udp=False) for at, finding in zip(probed, findings, strict=True))

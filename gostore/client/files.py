@@ -1,4 +1,4 @@
-"""The file system of a cluster: ``cluster.fs``."""
+"""The client API of a cluster's file system: ``cluster.fs``."""
 
 from __future__ import annotations
 
@@ -37,29 +37,29 @@ from gostore.core.errors import (
 from gostore.core.twins import Runner, SyncTwins, sync_iterator_twin, sync_twin
 
 READS_AHEAD: Final = 8
-"""Pieces of one file that are read at a time."""
+"""The maximum number of concurrent range reads for one file."""
 
 IN_FLIGHT: Final = 16
-"""Files of a tree that are under way at a time."""
+"""The default number of files that a bulk operation transfers concurrently."""
 
 FLUSH_PAUSE_S: Final = 0.1
-"""Before it is looked again whether all copies are made; doubles up to ten times this."""
+"""The initial pause between two checks of :meth:`FsHandle.flush`, in seconds. It doubles up to ten times this."""
 
 TREE_TIMEOUT_S: Final = 3600.0
-"""For one node to copy or remove a whole tree."""
+"""The timeout for a node's operation on a whole directory tree, such as a recursive copy or delete, in seconds."""
 
 TREE_ATTEMPTS_MAX: Final = 4
-"""Nodes that are asked for a whole tree, when those before could not begin."""
+"""The maximum number of attempts at an operation on a whole directory tree."""
 
 
 class FsHandle(SyncTwins):
-    """Files and directories of a cluster.
+    """A client handle for the files and directories of a cluster.
 
     Paths are absolute, such as ``"/notes/a.txt"``, and have at most 4 KiB (``fs.path_size_bytes_max``). Any node can
     serve any call; ``via`` selects one by name. A write is atomic and returns when a majority of the replicas has
     synced it.
 
-    All functions raise :class:`NotFound`, :class:`NotADirectory`, :class:`IsADirectory`, :class:`BadRequest` (invalid
+    All methods can raise :class:`NotFound`, :class:`NotADirectory`, :class:`IsADirectory`, :class:`BadRequest` (invalid
     path or argument), :class:`Unavailable` (nothing happened: try again) and :class:`Timeout` (a write may have
     happened).
     """
@@ -69,7 +69,8 @@ class FsHandle(SyncTwins):
         self._connection = connection
         self._writer = FileWriter(connection)
         self.at = ""
-        """Where other processes find this cluster: its directory, or HOST:PORT; empty if they cannot."""
+        """The location at which other processes reach this cluster: its directory or HOST:PORT. Empty if they cannot.
+        """
 
     async def _ask(self, function: str, *args: Any, via: str | None = None, repeatable: bool = True) -> Any:
         return (await self._connection().call("fs", function, *args, via=via, repeatable=repeatable)).value
@@ -83,30 +84,31 @@ class FsHandle(SyncTwins):
         first: str | None = None,
         repeatable: bool = False,
     ) -> Any:
-        """Ask one node for what takes as long as a tree is large, and wait as long as the node answers pings.
+        """Run a long operation on a directory tree at one node, and wait for as long as the node replies to pings.
 
-        ``what`` it is about, for the error: the first argument, if it is a path. ``first``: the node to ask before the
-        others. ``repeatable``: another node may go on where the first was interrupted. That one has answered, or has
-        ended: a node that is only silent may still be at work, so what it has done is left open (``Timeout``).
+        ``what`` names the subject in error messages; the default is the first argument, a path. ``first``: the node to
+        try first. ``repeatable``: another node may continue an interrupted operation, provided that the first node has
+        replied with an error or exited. A node that is merely unresponsive may still be working, so ``Timeout`` is
+        raised and the outcome is unknown.
         """
         connection = self._connection()
-        doubt: GoStoreError | None = None
+        indefinite_error: GoStoreError | None = None
         for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
             node = via or connection.pick(first)
             try:
-                about = what or args[0]
+                subject = what or args[0]
                 return (
-                    await connection.call_alive(node, "fs", function, *args, what=about, timeout_s=TREE_TIMEOUT_S)
+                    await connection.call_alive(node, "fs", function, *args, what=subject, timeout_s=TREE_TIMEOUT_S)
                 ).value
             except (Unavailable, Unreachable) as error:
                 if not (error.definite or repeatable) or attempt == TREE_ATTEMPTS_MAX:
                     raise
-                doubt = doubt if error.definite else error
+                indefinite_error = indefinite_error if error.definite else error
                 connection.shun(node)
             except (NotFound, PreconditionFailed):
-                if doubt is None:
+                if indefinite_error is None:
                     raise
-                raise doubt from None  # the attempt before may have done it
+                raise indefinite_error from None  # The previous attempt may have succeeded.
         raise AssertionError("TREE_ATTEMPTS_MAX is at least 1")
 
     # files
@@ -131,14 +133,14 @@ class FsHandle(SyncTwins):
         MIME type; by default guessed from the name. ``if_match``: an ``etag``; write only if the file still has it,
         otherwise raise :class:`PreconditionFailed`. ``if_none_match="*"``: write only if the file does not exist.
         ``mode`` (permission bits) and ``modified_ns``: by default those of the local file, if it is given by its path.
-        ``meta``: your own names and values. ``keep``: number of former versions to keep from now on.
+        ``meta``: your own names and values. ``keep``: number of previous versions to keep from now on.
 
         After a :class:`Timeout`, read the file to find out whether it was written.
         """
         source = open_source(content)
         try:
-            known = attributes(os.fstat(source.fileno())) if isinstance(content, os.PathLike) else {}
-            options = write_options(**known) | write_options(
+            local_attributes = attributes(os.fstat(source.fileno())) if isinstance(content, os.PathLike) else {}
+            options = write_options(**local_attributes) | write_options(
                 if_match=if_match, if_none_match=if_none_match, mode=mode, modified_ns=modified_ns,
                 meta=dict(meta) if meta is not None else None, keep=keep,
             )  # fmt: skip
@@ -152,7 +154,7 @@ class FsHandle(SyncTwins):
     async def append(self, path: str, content: Content, *, via: str | None = None) -> Header:
         """Append to a file atomically and return its header. A missing file is created.
 
-        Several clients may append at the same time: each content appears once and in one piece.
+        Several clients may append concurrently: each content appears exactly once and is not interleaved with others.
         """
         return await self._patch(path, None, False, content, via)
 
@@ -168,7 +170,7 @@ class FsHandle(SyncTwins):
     write_at_sync = sync_twin(write_at)
 
     async def truncate(self, path: str, size: int = 0, *, via: str | None = None) -> Header:
-        """Cut a file to ``size`` bytes, or extend it with zeros. Returns its header."""
+        """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its header."""
         return await self._patch(path, size, True, b"", via, if_match="*")
 
     truncate_sync = sync_twin(truncate)
@@ -200,8 +202,8 @@ class FsHandle(SyncTwins):
         """
         for attempt in range(1, trees.GET_ATTEMPTS_MAX + 1):
             try:
-                return await _joined(self._pieces(path, offset, size, version, local, via))
-            except Conflict:  # it was replaced while it was read
+                return await _concatenate(self._pieces(path, offset, size, version, local, via))
+            except Conflict:  # The file was replaced during the read.
                 if version or attempt == trees.GET_ATTEMPTS_MAX:
                     raise
         raise AssertionError("GET_ATTEMPTS_MAX is at least 1")
@@ -209,9 +211,9 @@ class FsHandle(SyncTwins):
     read_sync = sync_twin(read)
 
     async def stream(self, path: str, *, version: int = 0, via: str | None = None) -> AsyncIterator[bytes]:
-        """Read a file in pieces of a few MiB, all of the same version: ``version``, as in :meth:`read`.
+        """Yield a file's content in blocks of a few MiB, all from one version. See :meth:`read` for ``version``.
 
-        Raises :class:`Conflict` if the file is replaced meanwhile. It may grow.
+        Raises :class:`Conflict` if the file is replaced during the read. Concurrent appends do no harm.
         """
         async with aclosing(self._pieces(path, version=version, via=via)) as pieces:
             async for _, piece in pieces:
@@ -229,9 +231,11 @@ class FsHandle(SyncTwins):
         via: str | None = None,
         known: Header | None = None,
     ) -> AsyncGenerator[tuple[Header, bytes | memoryview], None]:
-        """(header, piece): the first tells size and version. The others are of the same content, also when the file
-        has grown since; if it was replaced, :class:`Conflict` is raised. ``known``: the header of a part that was read
-        before, if this is to be more of the same content."""
+        """Yield ``(header, data)`` for consecutive ranges of a file. The first read determines the size and version.
+
+        All ranges come from the same content, even if the file has grown since. Raises :class:`Conflict` if it was
+        replaced. ``known``: the header from an earlier read, to continue reading the same content.
+        """
         if size is not None and size < 0:
             raise BadRequest(f"size = {size}: expected 0 or more, or None to read to the end")
         start = offset
@@ -247,26 +251,26 @@ class FsHandle(SyncTwins):
             return (await self._read(path, start, size, 0, local, via))[1]
 
         async def read(wanted: Piece) -> bytes | memoryview:
-            start, wish = wanted.start, wanted.size
+            start, wanted_size = wanted.start, wanted.size
             piece = None if local else await read_parts(self._connection(), wanted, via)
             if piece is None:
                 try:
-                    now, piece = await self._read(path, start, wish, header["version"], local, via)
-                    check_same(path, header, now)
+                    current_header, piece = await self._read(path, start, wanted_size, header["version"], local, via)
+                    check_same(path, header, current_header)
                 except Conflict:
-                    piece = await read_verified(path, header, start, wish, newest)
-            if len(piece) != wish:
-                raise Corrupt(f"{path}: asked for {wish} bytes at offset {start}, got {len(piece)}")
+                    piece = await read_verified(path, header, start, wanted_size, newest)
+            if len(piece) != wanted_size:
+                raise Corrupt(f"{path}: asked for {wanted_size} bytes at offset {start}, got {len(piece)}")
             return piece
 
         owners = {} if local or via else await owners_of(self._connection(), header, end - start)
-        async with aclosing(in_order(pieces(header, start, end, owners), read, READS_AHEAD)) as found:
-            async for piece in found:
+        async with aclosing(in_order(pieces(header, start, end, owners), read, READS_AHEAD)) as results:
+            async for piece in results:
                 yield header, piece
 
     async def _read_more(self, path: str, offset: int, size: int, known: Header) -> bytes:
-        """As :meth:`read`, of the content that has the header ``known``. Raises :class:`Conflict` if it is gone."""
-        return await _joined(self._pieces(path, offset, size, known["version"], known=known))
+        """Read a range of the content that the header ``known`` describes. Raises :class:`Conflict` if it is gone."""
+        return await _concatenate(self._pieces(path, offset, size, known["version"], known=known))
 
     _read_more_sync = sync_twin(_read_more)
 
@@ -279,19 +283,19 @@ class FsHandle(SyncTwins):
         return reply.value, bytes(reply.data)
 
     async def header(self, path: str, *, local: bool = False, via: str | None = None) -> Header:
-        """The header of a file or directory: path, name, type, size, version, ..."""
+        """Return the header (the metadata) of a file or directory: path, name, type, size, version, ..."""
         return dict(await self._ask("header", stored_path(path), local, via=via))
 
     header_sync = sync_twin(header)
 
     async def stat(self, path: str, *, via: str | None = None) -> Header:
-        """The header with ``place``: where the entry and the chunks belong on the ring, and which nodes hold them."""
+        """Return the header plus ``place``: the ring positions of the entry and its chunks, and their nodes."""
         return dict(await self._ask("stat", stored_path(path), via=via))
 
     stat_sync = sync_twin(stat)
 
     async def exists(self, path: str, *, via: str | None = None) -> bool:
-        """Whether a file or directory exists."""
+        """Return whether a file or directory exists."""
         return bool(await self._ask("exists", stored_path(path), via=via))
 
     exists_sync = sync_twin(exists)
@@ -322,18 +326,21 @@ class FsHandle(SyncTwins):
             options = [write_options(if_match=if_match)] if if_match else []
             ask = self._ask_tree if recursive else self._ask
             return int((await ask("delete", *args, *options, via=via, repeatable=recursive))["entries"])
-        seen = ""
+        previous_etag = ""
         for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
-            # All nodes that are asked remove what is there now, and not what takes its place later.
+            # The etag makes every attempt delete the current tree, never one that replaces it later.
             etag = (await self._ask("header", args[0]))["etag"]
-            named = etag != seen and not etag.endswith("-")  # else a node of an earlier release cannot tell trees apart
+            # Nodes of an earlier release cannot tell trees apart by etag, so they get an unconditional request.
+            conditional = etag != previous_etag and not etag.endswith("-")
             try:
-                options = [write_options(if_match=etag)] if named else []
-                return int((await self._ask_tree("delete", *args, *options, via=via, repeatable=named))["entries"])
+                options = [write_options(if_match=etag)] if conditional else []
+                return int(
+                    (await self._ask_tree("delete", *args, *options, via=via, repeatable=conditional))["entries"]
+                )
             except PreconditionFailed:
                 if attempt == TREE_ATTEMPTS_MAX:
                     raise
-                seen = etag
+                previous_etag = etag
         raise AssertionError("TREE_ATTEMPTS_MAX is at least 1")
 
     delete_sync = sync_twin(delete)
@@ -381,9 +388,9 @@ class FsHandle(SyncTwins):
     # versions
 
     async def versions(self, path: str) -> builtins.list[Header]:
-        """The headers of all versions that are kept, newest first. Read one with ``read(path, version=...)``.
+        """Return the headers of all retained versions, newest first. Read one with ``read(path, version=...)``.
 
-        Former versions are kept if the file's ``keep`` (see :meth:`write` and :meth:`update`) or the setting
+        Previous versions are retained if the file's ``keep`` (see :meth:`write` and :meth:`update`) or the setting
         ``fs.versions_kept`` asks for it.
         """
         return [dict(header) for header in await self._ask("versions", stored_path(path))]
@@ -391,16 +398,16 @@ class FsHandle(SyncTwins):
     versions_sync = sync_twin(versions)
 
     async def restore(self, path: str, version: int) -> Header:
-        """Make a former version the current one and return its new header.
+        """Make a previous version the current one and return its new header.
 
-        Raises :class:`NotFound` if it was not kept.
+        Raises :class:`NotFound` if that version was not retained.
         """
         return dict(await self._ask("revert", stored_path(path), version, repeatable=False))
 
     restore_sync = sync_twin(restore)
 
     async def prune(self, path: str, keep: int = 0) -> int:
-        """Delete former versions except for the newest ``keep``. Returns the number of deleted versions."""
+        """Delete previous versions except for the newest ``keep``. Returns the number of deleted versions."""
         return int(await self._ask("forget", stored_path(path), keep, repeatable=False))
 
     prune_sync = sync_twin(prune)
@@ -420,8 +427,8 @@ class FsHandle(SyncTwins):
 
         ``mode`` (permission bits) and ``modified_ns`` are restored when the directory is copied out.
         """
-        given = write_options(mode=mode, modified_ns=modified_ns)
-        args = [stored_path(path), exist_ok, given]
+        options = write_options(mode=mode, modified_ns=modified_ns)
+        args = [stored_path(path), exist_ok, options]
         if exist_ok:
             return dict(await make_once(self._connection(), "mkdir", *args, via=via))
         return dict(await self._ask("mkdir", *args, via=via, repeatable=False))
@@ -429,7 +436,10 @@ class FsHandle(SyncTwins):
     mkdir_sync = sync_twin(mkdir)
 
     async def list(self, path: str = "/", *, via: str | None = None) -> list[Header]:
-        """The headers of a directory's entries, sorted by name: name, directory, type, size, version, mtime_ms."""
+        """Return the headers of a directory's entries, sorted by name.
+
+        Each has name, directory, type, size, version and mtime_ms.
+        """
         entries: list[Header] = []
         start: str | None = ""
         while start is not None:
@@ -441,20 +451,20 @@ class FsHandle(SyncTwins):
     list_sync = sync_twin(list)
 
     async def size(self, path: str = "/") -> int:
-        """Bytes of a file, or of all files below a directory: each counts once, without its replicas and versions."""
-        about = await self.stat(path)
-        if not about["directory"]:
-            return int(about["size"])
+        """Return the size in bytes of a file, or of all files below a directory, not counting replicas or versions."""
+        header = await self.stat(path)
+        if not header["directory"]:
+            return int(header["size"])
         return sum(entry.size for entries in (await list_tree(self, path)).values() for entry in entries)
 
     size_sync = sync_twin(size)
 
-    # many
+    # bulk operations
 
     async def mkdir_many(self, paths: Iterable[str]) -> None:
-        """Create directories and their missing parents: many in one transaction, which is faster than one by one.
+        """Create many directories and their missing parents in batched transactions, which is faster than one by one.
 
-        Directories that exist already stay as they are. Raises the same errors as :meth:`mkdir`; others may have been
+        Existing directories are left unchanged. Raises the same errors as :meth:`mkdir`; some directories may have been
         created by then.
         """
         wanted: dict[str, dict[str, Any]] = {stored_path(path): {} for path in paths}
@@ -495,10 +505,10 @@ class FsHandle(SyncTwins):
         """Read many files. Yields (path, bytes or error) in the order in which they arrive."""
 
         async def read(group: builtins.list[str]) -> builtins.list[tuple[str, bytes | GoStoreError]]:
-            found = await read_together(self._connection(), group)
+            batch_results = await read_together(self._connection(), group)
             return [
-                (path, await alone(path) if known is None else known[1])
-                for path, known in zip(group, found, strict=True)
+                (path, await alone(path) if batch_result is None else batch_result[1])
+                for path, batch_result in zip(group, batch_results, strict=True)
             ]
 
         async def alone(path: str) -> bytes | GoStoreError:
@@ -588,9 +598,8 @@ class FsHandle(SyncTwins):
     async def flush(self, path: str = "/", *, timeout_s: float = 60.0) -> None:
         """Wait until every chunk below ``path`` is stored on all nodes that should hold it.
 
-        Raises :class:`Unavailable`.
-
-        This is not needed for safety: an acknowledged write is already on a majority of them.
+        This is not needed for durability: an acknowledged write is already on a majority of them. Raises
+        :class:`Unavailable` if replicas are still missing after ``timeout_s``.
         """
         loop = asyncio.get_running_loop()
         deadline_s, pause_s = loop.time() + timeout_s, FLUSH_PAUSE_S
@@ -608,60 +617,61 @@ class FsHandle(SyncTwins):
     flush_sync = sync_twin(flush)
 
     async def scrub(self) -> dict[str, Any]:
-        """Let every node verify all its chunks and repair damaged ones from intact copies.
+        """Make every node verify all its chunks and repair damaged ones from intact replicas.
 
-        Returns the numbers of ``checked`` and ``damaged`` chunks, the nodes that did not answer (``unreached``), and if
-        some files could not be repaired, these (``lost``): see :meth:`lost`.
-        The nodes also do this by themselves, every ``fs.scrub_interval_s`` seconds.
+        Returns the numbers of ``checked`` and ``damaged`` chunks, the nodes that did not reply (``unreached``), and any
+        files that could not be repaired (``lost``; see :meth:`lost`). The nodes also scrub in the background, every
+        ``fs.scrub_interval_s`` seconds.
         """
-        done: dict[str, Any] = {"checked": 0, "damaged": 0, "unreached": []}
+        summary: dict[str, Any] = {"checked": 0, "damaged": 0, "unreached": []}
         for node in sorted(self._connection().members):
             start: str | None = None
             while start != "":
                 try:
                     page = await self._ask("scrub", start or "", via=node)
                 except (Timeout, Unreachable, Unavailable, BadRequest):
-                    done["unreached"].append(node)
+                    summary["unreached"].append(node)
                     break
-                done["checked"] += page["checked"]
-                done["damaged"] += page["damaged"]
+                summary["checked"] += page["checked"]
+                summary["damaged"] += page["damaged"]
                 start = page["next_start"]
         if lost := await self.lost():
-            done["lost"] = lost
-        return done
+            summary["lost"] = lost
+        return summary
 
     scrub_sync = sync_twin(scrub)
 
     async def lost(self, *, away: bool = False) -> builtins.list[dict[str, Any]]:
-        """Files of which no node has all pieces intact, as far as this is known; :meth:`scrub` finds out.
+        """Return the files that are known to have a chunk without an intact replica. :meth:`scrub` detects such damage.
 
-        ``away``: also files of which only nodes that are not online may have pieces.
+        ``away``: also include files with a chunk that can exist only on nodes that are not online.
 
-        Each has ``path``, ``version`` (0: the newest), ``nodes`` with a damaged copy, ``reason`` and ``action``.
+        Each entry has ``path``, ``version`` (0: the newest), ``nodes`` (those with a damaged replica), ``reason`` and
+        ``action``.
         """
         try:
             return builtins.list(await self._ask("lost", *([True] if away else []), via=None))
-        except UnknownFunction:  # a node of an earlier release
+        except UnknownFunction:  # The node runs an earlier release.
             return []
 
     lost_sync = sync_twin(lost)
 
     async def check(self) -> Mapping[str, int]:
-        """Count files and chunks, and everything that is wrong with them: ``orphans``, ``under_replicated``, ..."""
+        """Return counts of files, chunks and defects (``orphans``, ``under_replicated``, ...)."""
         return dict(await self._ask("check", via=None))
 
     check_sync = sync_twin(check)
 
     async def collect(self) -> Mapping[str, int]:
-        """Delete chunks that no file uses, on all nodes. Returns what was done."""
+        """Garbage-collect the chunks that no file uses, on all nodes. Returns counts of the work done."""
         return dict(await self._ask("collect", via=None))
 
     collect_sync = sync_twin(collect)
 
     def to_fsspec(self) -> Any:
-        """This file system for libraries that use fsspec, such as pandas, pyarrow, zarr and dask.
+        """Return this file system as an fsspec file system, for libraries such as pandas, pyarrow, zarr and dask.
 
-        Other processes can use it as well, if they see the cluster's directory.
+        Other processes can use the returned object too, if they have access to the cluster's directory.
         """
         from gostore.client.fsspec import GoStoreFileSystem
 
@@ -671,8 +681,8 @@ class FsHandle(SyncTwins):
         return "<fs>"
 
 
-async def _joined(pieces: AsyncIterator[tuple[Header, bytes | memoryview]]) -> bytes:
-    """Each piece is copied as it comes, and gives its memory to the next."""
+async def _concatenate(pieces: AsyncIterator[tuple[Header, bytes | memoryview]]) -> bytes:
+    """Concatenate the data of all ranges. Each is copied on arrival, so that its memory can be reused for the next."""
     out = io.BytesIO()
     async for _, piece in pieces:
         out.write(piece)

@@ -1,4 +1,4 @@
-"""Directories of a tree are made together, in one transaction for many (``gostore.services.fs.lookup``)."""
+"""Batched creation of directories, many per transaction (see :mod:`gostore.services.fs.lookup`)."""
 
 from __future__ import annotations
 
@@ -9,24 +9,29 @@ from gostore.client.connection import Connection
 from gostore.core.errors import BadRequest, Conflict, NotADirectory, TooLarge
 
 FOLDERS_MAX: Final = 128
-"""In one call; nodes take no more."""
+"""The maximum number of directories to create in one request. Nodes reject more."""
 
 UNKNOWN_ARGUMENT: Final = "arguments were given"
-"""In the answer of a node of an earlier release, which does not recognise a request that is repeated."""
+"""A phrase in the error with which a node of an earlier release rejects the request id argument.
+
+Such a node cannot detect duplicate requests.
+"""
 
 ONE_BY_ONE: Final = (BadRequest, Conflict, NotADirectory, TooLarge)
-"""Errors of a single directory: made alone, each says what is wrong with it."""
+"""The errors that one bad directory in a batch can cause. The batch is then retried one by one to identify it."""
 
 
 async def make_once(connection: Connection, function: str, *args: Any, via: str | None = None) -> Any:
-    """Ask for directories to be made. Another node may be asked after one that did not answer: they are made once.
+    """Send a request to create directories, with a request id so that it takes effect at most once despite failover.
 
-    So one that was deleted since does not come back when the first node goes on.
+    Without the id, a stalled node that resumes later could recreate a directory that has since been deleted.
     """
     client, number, settled_below = request = connection.file_requests.new()
-    named = [f"{client}@", number, settled_below]
+    request_id = [f"{client}@", number, settled_below]
     try:
-        return (await connection.call("fs", function, *args, named, via=via, repeatable=True, tells_repeats=True)).value
+        return (
+            await connection.call("fs", function, *args, request_id, via=via, repeatable=True, tells_repeats=True)
+        ).value
     except BadRequest as error:
         if UNKNOWN_ARGUMENT not in error.message:
             raise
@@ -36,16 +41,19 @@ async def make_once(connection: Connection, function: str, *args: Any, via: str 
 
 
 async def make_together(connection: Connection, folders: Mapping[str, dict[str, Any]]) -> list[str]:
-    """Make directories, given with their attributes. Returns those that have to be made one by one, parents first."""
+    """Create directories in batches. ``folders`` maps each path to its attributes.
+
+    Returns the directories that must be created individually instead, parents first.
+    """
     ordered = sorted(folders, key=lambda path: path.count("/"))
-    alone: list[str] = []
+    remaining: list[str] = []
     for first in range(0, len(ordered), FOLDERS_MAX):
-        some = ordered[first : first + FOLDERS_MAX]
+        batch = ordered[first : first + FOLDERS_MAX]
         try:
-            wanted = [[path, folders[path]] for path in some]
-            there = await make_once(connection, "mkdir_together", wanted)
+            wanted = [[path, folders[path]] for path in batch]
+            outcomes = await make_once(connection, "mkdir_together", wanted)
         except ONE_BY_ONE:
-            alone += some
+            remaining += batch
         else:
-            alone += [path for path, made in zip(some, there, strict=True) if not made]
-    return alone
+            remaining += [path for path, created in zip(batch, outcomes, strict=True) if not created]
+    return remaining

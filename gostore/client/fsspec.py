@@ -1,14 +1,14 @@
-"""The file system for everything that speaks fsspec: pandas, pyarrow, zarr, dask, and ``fsspec.open``.
+"""An fsspec adapter for a cluster's file system, for pandas, pyarrow, zarr, dask and ``fsspec.open``.
 
     pandas.read_csv("gostore://notes/table.csv", storage_options={"at": "path/of/the/cluster"})
 
-All that follows ``gostore://`` is the path. ``at`` names the cluster as the command line does: its directory, which is
-``.gostore`` by default, or ``HOST:PORT`` with the secret in ``GOSTORE_SECRET``. A relative directory is looked up from
-the working directory at the moment when the file system is made. ``cluster.fs.to_fsspec()`` is the same for a cluster
-that is at hand.
+Everything after ``gostore://`` is the path. ``at`` identifies the cluster as on the command line: its directory, which
+is ``.gostore`` by default, or ``HOST:PORT`` with the secret in ``GOSTORE_SECRET``. A relative directory is resolved
+against the working directory when the file system object is created. ``cluster.fs.to_fsspec()`` returns the same
+adapter for a cluster object that you already have.
 
-A file system can be pickled and turned into JSON, as dask and zarr do. Only the place of the cluster travels, never its
-secret.
+A file system object can be pickled and serialized as JSON, as dask and zarr do. Only the cluster's location is
+serialized, never its secret.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from gostore.core.errors import (
 )
 
 SPOOL_SIZE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""What is written to an open file is kept in memory up to this, then in a temporary file."""
+"""The amount of data written to an open file that is buffered in memory. More is spooled to a temporary file."""
 
 _OS_ERRORS: Final[dict[type[GoStoreError], tuple[type[OSError], int]]] = {
     NotFound: (FileNotFoundError, errno.ENOENT),
@@ -61,45 +61,50 @@ _OS_ERRORS: Final[dict[type[GoStoreError], tuple[type[OSError], int]]] = {
 
 @contextmanager
 def _as_os_errors(path: str) -> Iterator[None]:
-    """Callers of fsspec expect the errors of Python's ``open``."""
+    """Convert GoStore errors in the block into the ``OSError`` subclasses that callers of fsspec expect."""
     try:
         yield
     except GoStoreError as error:
-        known = _OS_ERRORS.get(type(error))
-        if known is None:
+        os_error = _OS_ERRORS.get(type(error))
+        if os_error is None:
             raise
-        raise known[0](known[1], error.message, path) from error
+        raise os_error[0](os_error[1], error.message, path) from error
 
 
 class _OfCluster(type(AsyncFileSystem)):  # type: ignore[misc]
-    """fsspec returns the same object for the same arguments, compares file systems by them, and sends them to others.
+    """A metaclass that makes the argument ``at`` absolute before fsspec sees it.
 
-    So they have to mean the same cluster everywhere: ``at`` is made absolute before anything else happens.
+    fsspec caches, compares and serializes file systems by their arguments, so these must identify the same cluster in
+    every process and working directory.
     """
 
     def __call__(cls, at: str | os.PathLike[str] | None = None, handle: FsHandle | None = None, **options: Any) -> Any:
         if handle is None:
             options = apply_config(cls, options if at is None else {"at": at, **options})
             return super().__call__(at=absolute(options.pop("at", ".gostore")), **options)
-        place = absolute(handle.at) if handle.at else _only_here(handle)
-        made = super().__call__(at=place, **{**options, "skip_instance_cache": True})
-        made._given = handle
-        return made
+        location = absolute(handle.at) if handle.at else _only_here(handle)
+        filesystem = super().__call__(at=location, **{**options, "skip_instance_cache": True})
+        filesystem._given = handle
+        return filesystem
 
 
 _ONLY_HERE: Final = "only in process"
 _HANDLES: Final[weakref.WeakValueDictionary[str, FsHandle]] = weakref.WeakValueDictionary()
-"""Clusters that no other process can reach, as those of a simulation, by the ``at`` of their file systems."""
+"""The handles of clusters that only this process can reach, such as simulated ones, by their ``at`` value."""
 
 
 def _only_here(handle: FsHandle) -> str:
-    place = f"{_ONLY_HERE} {os.getpid()}: {id(handle):#x}"  # with a colon, as HOST:PORT has, it is no directory
-    _HANDLES[place] = handle
-    return place
+    # The colon keeps it from being taken for a directory, as in HOST:PORT.
+    location = f"{_ONLY_HERE} {os.getpid()}: {id(handle):#x}"
+    _HANDLES[location] = handle
+    return location
 
 
 class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
-    """See the module. ``handle``: a cluster's ``fs``, instead of ``at``."""
+    """An fsspec file system that stores its files in a GoStore cluster.
+
+    ``at`` is the cluster's directory or ``HOST:PORT``. Alternatively, pass a cluster's ``fs`` as ``handle``.
+    """
 
     protocol = "gostore"
     root_marker = "/"
@@ -118,11 +123,14 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
 
     @property
     def _fs_token(self) -> str:
-        """Decides what is equal. That of the library differs from process to process, and for the same options."""
+        """The token by which fsspec compares file systems.
+
+        fsspec's default token differs between processes, even for the same options.
+        """
         return str(tokenize(type(self), self.storage_options))
 
     def _ready(self) -> FsHandle | None:
-        """The cluster's files, if nothing must be opened first."""
+        """Return the cluster's file handle, or None if a connection must be opened first."""
         if self._given is None and self._at.startswith(_ONLY_HERE):
             raise NotSupported(
                 f"this file system belongs to a cluster that exists {self._at.partition(':')[0]}; other processes "
@@ -139,11 +147,11 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
         if isinstance(path, list):
-            return [cls._strip_protocol(one) for one in path]
+            return [cls._strip_protocol(item) for item in path]
         text = os.fspath(path).removeprefix("gostore://").removeprefix("gostore:")
         return "/" + text.strip("/")
 
-    # what is there
+    # metadata
 
     async def _info(self, path: str, **_: Any) -> dict[str, Any]:
         path = self._strip_protocol(path)
@@ -151,7 +159,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
             return _describe(path, await (await self._fs()).header(path))
 
     async def _exists(self, path: str, **_: Any) -> bool:
-        """False also below a file."""
+        """Return whether the path exists. A path below a regular file gives False instead of an error."""
         return await (await self._fs()).exists(self._strip_protocol(path))
 
     async def _ls(self, path: str, detail: bool = True, **_: Any) -> Any:
@@ -165,15 +173,15 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
         return entries if detail else [entry["name"] for entry in entries]
 
     def modified(self, path: str) -> datetime:
-        """When the file was written last."""
+        """Return the time of the file's last write."""
         return cast(datetime, self.info(path)["modified"])
 
     def created(self, path: str) -> datetime:
-        """The same: a file is written as a whole."""
+        """Return the same time as :meth:`modified`, because each write creates the file as a whole."""
         return self.modified(path)
 
     def ukey(self, path: str) -> str:
-        """Another one after each write."""
+        """Return the file's ETag, which changes with every write."""
         return str(self.info(path).get("ETag"))
 
     # reading
@@ -230,7 +238,10 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
                 await fs.copy(source, target, overwrite=True)
 
     def mv(self, path1: str, path2: str, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
-        """Rename a file or directory, at once where the target is free or a file."""
+        """Move or rename a file or directory atomically. An existing target file is replaced.
+
+        If the target is a directory, the source is moved into it.
+        """
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
         if self.isdir(target):
             target = f"{target.rstrip('/')}/{source.rpartition('/')[2]}"
@@ -238,7 +249,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
             self._fs_sync().move_sync(source, target, overwrite=True)
 
     async def _mkdir(self, path: str, create_parents: bool = True, **_: Any) -> None:
-        """Without ``create_parents``, the directory above must exist."""
+        """Create a directory. Without ``create_parents``, its parent must exist."""
         if not create_parents:
             parent = self._parent(path)
             if not (await self._info(parent))["type"] == "directory":
@@ -251,7 +262,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
             await (await self._fs()).mkdir(path, exist_ok=exist_ok)
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
-        """Empty a file, or with ``truncate=False`` only renew its time. A missing one is created."""
+        """Empty a file, or with ``truncate=False`` only update its modification time. A missing file is created."""
         if truncate:
             self.pipe_file(path, b"", **options)
             return
@@ -272,21 +283,24 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
 
     async def _rmdir(self, path: str) -> None:
         path = self._strip_protocol(path)
-        found = await self._info(path)
-        if found["type"] != "directory":
+        info = await self._info(path)
+        if info["type"] != "directory":
             raise NotADirectoryError(errno.ENOTDIR, "it is a file", path)
-        await self._delete(path, if_match=found["ETag"])  # a file that has replaced it meanwhile stays
+        await self._delete(path, if_match=info["ETag"])  # Spare a file that has replaced it meanwhile.
 
     def rmdir(self, path: str) -> None:
         """Remove an empty directory. Raises ``NotADirectoryError`` for a file."""
         sync(self.loop, self._rmdir, path)
 
     async def _rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
-        """``maxdepth``: delete only so many levels. Raises ``OSError`` if a directory of the last one is not empty."""
+        """Delete files or directory trees, down to at most ``maxdepth`` levels.
+
+        Raises ``OSError`` if a directory at the last level is not empty.
+        """
         step_by_step = recursive and maxdepth is not None
         paths = await self._expand_path(path, recursive=step_by_step, maxdepth=maxdepth)
-        for one in reversed(paths):
-            await self._delete(one, recursive=recursive and not step_by_step)
+        for expanded_path in reversed(paths):
+            await self._delete(expanded_path, recursive=recursive and not step_by_step)
 
     # open files
 
@@ -294,14 +308,17 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
         self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: dict[str, Any] | None = None,
         compression: str | None = None, **options: Any,
     ) -> Any:  # fmt: skip
-        """See fsspec. After an exception in its ``with`` block nothing is written, of text and compressed files too."""
+        """Open a file, as in fsspec.
+
+        If the ``with`` block raises an exception, nothing is written. This holds for text and compressed files too.
+        """
         if "r" in mode or ("b" in mode and compression is None):
             return super().open(path, mode, block_size, cache_options, compression, **options)
-        of_text = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
+        text_options = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
         file = super().open(path, mode.replace("t", "").replace("b", "") + "b", block_size, **options)
         if compression := get_compression(self._strip_protocol(path), compression):
             file = _Compressed(file, compr[compression](file, mode=mode[0]))
-        return file if "b" in mode else _Text(file, **of_text)
+        return file if "b" in mode else _Text(file, **text_options)
 
     def _open(
         self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **options: Any
@@ -321,8 +338,8 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
 
 
 def _describe(path: str, header: dict[str, Any]) -> dict[str, Any]:
-    """A header in fsspec's words."""
-    told = {
+    """Convert a file header into fsspec's info dictionary."""
+    info = {
         "name": path,
         "size": header["size"],
         "type": "directory" if header["directory"] else "file",
@@ -332,14 +349,14 @@ def _describe(path: str, header: dict[str, Any]) -> dict[str, Any]:
     }
     for ours, theirs in (("etag", "ETag"), ("checksum", "sha256"), ("version", "version"), ("mode", "mode")):
         if ours in header:
-            told[theirs] = header[ours]
-    return told
+            info[theirs] = header[ours]
+    return info
 
 
 class _Reader(AbstractBufferedFile):  # type: ignore[misc]
-    """A file that is read; all of it from the version that was there when it was opened.
+    """A file that is open for reading. All reads return the version that was current when it was opened.
 
-    Raises :class:`Conflict` when that is gone.
+    A read raises :class:`Conflict` if that version no longer exists.
     """
 
     def __init__(self, *arguments: Any, header: dict[str, Any], **options: Any) -> None:
@@ -353,7 +370,7 @@ class _Reader(AbstractBufferedFile):  # type: ignore[misc]
 
 
 class _Whole:
-    """A file that is closed after its ``with`` block, and discarded after an exception there."""
+    """A mixin that closes a file when its ``with`` block succeeds, and discards the file when the block raises."""
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
         file = cast(Any, self)
@@ -364,10 +381,10 @@ class _Whole:
 
 
 class _Writer(_Whole, tempfile.SpooledTemporaryFile[bytes]):
-    """A file that is written: it appears in the cluster, as a whole, when it is closed.
+    """A file that is open for writing. Its content is buffered, and stored in the cluster atomically on close.
 
-    After an exception in its ``with`` block nothing is written. ``deferred``: it is part of a transaction, which ends
-    with :meth:`commit` or :meth:`discard`.
+    If its ``with`` block raises an exception, nothing is written. ``deferred``: the file is part of an fsspec
+    transaction, which ends with :meth:`commit` or :meth:`discard`.
     """
 
     def __init__(self, fs: FsHandle, path: str, mode: str, *, deferred: bool) -> None:
@@ -377,15 +394,15 @@ class _Writer(_Whole, tempfile.SpooledTemporaryFile[bytes]):
         self._mode = mode
         self._deferred = deferred
         self.wanted = True
-        """False: its content is incomplete, and not to be written."""
+        """Whether to store the content on close. False if the content is incomplete."""
 
     def close(self) -> None:
-        """Write the file. Raises what writing raises; then the cluster has the old one still."""
+        """Store the file in the cluster, unless a transaction defers that. If the write fails, the old file remains."""
         if not self._deferred or not self.wanted:
             self.commit()
 
     def commit(self) -> None:
-        """As :meth:`close`, also in a transaction."""
+        """Store the file in the cluster and close it, even if it is part of a transaction."""
         if self.closed:
             return
         try:
@@ -409,7 +426,7 @@ class _Writer(_Whole, tempfile.SpooledTemporaryFile[bytes]):
 
 
 class _Compressed(_Whole, io.BufferedIOBase):
-    """What is written to ``packer`` comes out of it into ``file``, which is closed with it."""
+    """A writable file that compresses its data through ``packer`` into ``file``. Closing it closes both."""
 
     def __init__(self, file: _Writer, packer: Any) -> None:
         self._file = file
@@ -419,7 +436,7 @@ class _Compressed(_Whole, io.BufferedIOBase):
         return True
 
     def tell(self) -> int:
-        """``tarfile`` asks before it writes."""
+        """Return the current position. ``tarfile`` calls this before it writes."""
         return int(self._packer.tell())
 
     def write(self, data: Any) -> int:
@@ -431,7 +448,7 @@ class _Compressed(_Whole, io.BufferedIOBase):
             return
         try:
             self._packer.close()
-        except BaseException:  # whatever it is: half a file is not stored
+        except BaseException:  # Never store an incomplete file, whatever the error.
             self._file.wanted = False
             raise
         finally:
@@ -444,7 +461,10 @@ class _Compressed(_Whole, io.BufferedIOBase):
 
 
 class _Text(io.TextIOWrapper):
-    """Text for a :class:`_Writer` or :class:`_Compressed`. That of the library closes it after an exception, too."""
+    """A text wrapper for a :class:`_Writer` or :class:`_Compressed` that discards the file after an exception.
+
+    A plain ``TextIOWrapper`` would close the file, and so store incomplete content.
+    """
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
         if kind is not None:

@@ -1,8 +1,8 @@
-"""The stop button of a notebook, and Ctrl-C, while a cell awaits something.
+"""Handles Ctrl-C and a notebook's stop button while a cell awaits a call.
 
-A kernel notices an interrupt of an ``await`` when its event loop wakes. That may be much later, as nothing happens on
-that loop while the work is done elsewhere. :func:`wake_on_signals` lets it wake at once, and :func:`explain` says what
-is known of the call.
+A kernel notices an interrupt during an ``await`` only when its event loop wakes up. That can take long, because the
+work runs in another thread and the kernel's loop is idle. :func:`wake_on_signals` makes the loop wake up at once, and
+:func:`explain` tells the user whether the interrupted call may have taken effect.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ READS: Final = frozenset(
         "versions", "watch",
     }
 )  # fmt: skip
-"""Names of calls that change nothing, besides those that begin with ``wait``."""
+"""The names of the read-only calls. Calls whose name begins with ``wait`` are read-only too."""
 
 
 def wake_on_signals() -> None:
-    """Let every signal wake the running event loop from now on, if it is that of the main thread."""
+    """Make every signal wake up the running event loop from now on. This works only in the main thread."""
     try:
         loop = asyncio.get_running_loop()
     except RuntimeError:
@@ -35,13 +35,16 @@ def wake_on_signals() -> None:
         return
     _woken.add(loop)
     if signal.getsignal(signal.SIGURG) in (signal.SIG_DFL, signal.SIG_IGN):
-        # A handler of any signal makes asyncio listen to all.
-        with suppress(RuntimeError, ValueError):  # in another thread
+        # Installing a handler for any signal makes asyncio wake up for all signals.
+        with suppress(RuntimeError, ValueError):  # Raised outside the main thread.
             loop.add_signal_handler(signal.SIGURG, lambda: None)
 
 
 def explain(error: BaseException, name: str) -> None:
-    """Let a cancellation or an interrupt of the call ``name`` say what is known; its type stays as it is."""
+    """Add a message to a cancellation or interrupt that says whether the call ``name`` may have taken effect.
+
+    The exception keeps its type, and an existing message is not replaced.
+    """
     if error.args:
         return
     call = name.rpartition(".")[2].strip("_")

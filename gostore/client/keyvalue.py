@@ -1,6 +1,6 @@
-"""db over the network: the :class:`~gostore.core.keyvalue.KeyValue` of clients.
+"""The client's implementation of :class:`~gostore.core.keyvalue.KeyValue`, which calls the db service remotely.
 
-A commit carries a request id, under which the cluster applies it once; so it may be sent again when no answer came.
+Each commit carries a request id with which the cluster deduplicates it, so a commit can be retried if no reply arrives.
 """
 
 from __future__ import annotations
@@ -17,11 +17,14 @@ from gostore.core.limits import Limits
 from gostore.core.values import check_value, pack_checked
 
 LOCKED_PAUSE_S: Final = (0.005, 0.25)
-"""Before what has met a lock is committed again: from, doubling, to."""
+"""The initial and the maximum backoff, in seconds, before retrying a write-only commit that hit a lock. It doubles."""
 
 
 class RemoteKeyValue:
-    """``via``: the node to go through; None: any."""
+    """A key-value store whose operations are remote calls to a cluster's db service.
+
+    ``via`` names the node that gets all calls; with None, any node may.
+    """
 
     def __init__(self, connection: Callable[[], Connection], via: str | None = None) -> None:
         self._connection = connection
@@ -48,7 +51,7 @@ class RemoteKeyValue:
         try:
             return await self._ask(function, *args, timeout_s=timeout_s, first=first)
         except TooLarge as error:
-            error.definite = True  # of an answer, so it could not be known what its request had done: nothing
+            error.definite = True  # An oversized reply is normally indefinite, but a read has no effect.
             raise
 
     async def create_container(
@@ -74,8 +77,8 @@ class RemoteKeyValue:
     ) -> Versioned:
         args = (container, key, list(path), _pairs(snapshot), consistency)
         # Any replica can answer a stale read, which relieves the leader.
-        alike = self._via is not None or consistency != "linearizable"
-        first = None if alike else self._connection().leader(container, key)
+        any_node = self._via is not None or consistency != "linearizable"
+        first = None if any_node else self._connection().leader(container, key)
         wire = await self._read("get", *args, timeout_s=timeout_s, first=first)
         return Versioned.from_wire(wire)
 
@@ -103,15 +106,15 @@ class RemoteKeyValue:
         timeout_s: float | None = None,
     ) -> Committed:
         reads, loop = list(reads), asyncio.get_running_loop()
-        begun_s = loop.time()
+        start_s = loop.time()
         try:
             return await self._commit(reads, writes, request_id, repeated, timeout_s)
         except Conflict as conflict:
             if reads or request_id is not None:
                 raise
-            # Who has read nothing can only have met the lock of a transaction across shards, which is gone in a moment.
-            last = conflict.with_traceback(None)  # which would keep what is written in memory
-        until_s = begun_s + (self._connection().timeout_s if timeout_s is None else timeout_s)
+            # Without reads, the only possible conflict is the short-lived lock of a cross-shard transaction.
+            last = conflict.with_traceback(None)  # The traceback would keep the written values in memory.
+        until_s = start_s + (self._connection().timeout_s if timeout_s is None else timeout_s)
         rng, pause_s = self._connection().env.rng, LOCKED_PAUSE_S[0]
         while loop.time() + pause_s < until_s:
             await asyncio.sleep(pause_s * rng.uniform(0.5, 1.0))
@@ -137,7 +140,7 @@ class RemoteKeyValue:
         try:
             return Committed.from_wire(await connection.commits.commit(item, self._via, timeout_s, repeated=repeated))
         except BadRequest:
-            for write in writes:  # which of the values was it, and where in it?
+            for write in writes:  # Find the offending value, for a precise error message.
                 refuse_unstorable(write)
             raise
         finally:
@@ -146,7 +149,10 @@ class RemoteKeyValue:
 
 
 def refuse_unstorable(write: Write) -> None:
-    """Raises :class:`BadRequest` that names the place and the allowed types. Done after a failure only: it costs."""
+    """Raise :class:`BadRequest` if a write cannot be stored, naming the offending element and the allowed types.
+
+    The check is expensive, so it runs only after a commit has failed.
+    """
     for what, name in (("container", write.container), ("key", write.key)):
         if not isinstance(name, str):
             raise BadRequest(f"{what} = {name!r:.50}: expected a string")

@@ -1,6 +1,6 @@
-"""All directories of a tree, many in one call (``gostore.services.fs.listing``).
+"""Recursive listing of a directory tree, with many directories per request (:mod:`gostore.services.fs.listing`).
 
-Each directory is asked of the node that leads it, if the client knows that node. So all nodes work at the same time.
+Each directory is requested from the leader of its shard, if the client knows it, so that all nodes work in parallel.
 """
 
 from __future__ import annotations
@@ -19,19 +19,20 @@ if TYPE_CHECKING:
     from gostore.client.files import FsHandle
 
 FOLDERS_MAX: Final = 256
-"""In one call; nodes take no more."""
+"""The maximum number of directories to list in one request. Nodes reject more."""
 IN_FLIGHT: Final = 2
-"""Calls to one node at a time: it works on one while the answer to the other is read."""
+"""The number of concurrent listing requests per node, so that it works on one while the client reads another reply."""
 ATTEMPTS_MAX: Final = 5
-"""How often the same is asked for, when nodes are lost meanwhile or too busy for a ping."""
+"""The maximum number of attempts at a listing request, when nodes fail or are too busy to reply to a ping."""
 ONE_BY_ONE: Final = 16
-"""Directories that are listed alone at the same time."""
+"""The number of concurrent requests when each directory must be listed with a separate request."""
 
 
 class Listed(NamedTuple):
-    """An entry of a directory, as far as a copy or comparison needs it. A directory has the first four fields.
+    """A directory entry, with the fields that are needed to copy or compare it.
 
-    ``kind``: ``dir``, ``file`` or ``link``. ``checksum``: sha256 of the content; empty if it is not known.
+    ``kind`` is ``dir``, ``file`` or ``link``. ``checksum`` is the SHA-256 of the content, or empty if unknown. For a
+    directory, only the first four fields are set.
     """
 
     kind: str
@@ -44,54 +45,62 @@ class Listed(NamedTuple):
 
     @classmethod
     def from_header(cls, header: dict[str, Any]) -> Listed:
-        """Of an entry as :meth:`FsHandle.list` gives it."""
-        about = header["name"], header.get("mode"), modified.unpack(header)
+        """Create an entry from a header that :meth:`FsHandle.list` returned."""
+        common_fields = header["name"], header.get("mode"), modified.unpack(header)
         if header["directory"]:
-            return cls("dir", *about)
+            return cls("dir", *common_fields)
         kind = "link" if header["type"] == LINK_TYPE else "file"
-        return cls(kind, *about, header["size"], header["mtime_ms"], bytes.fromhex(header.get("checksum", "")))
+        return cls(kind, *common_fields, header["size"], header["mtime_ms"], bytes.fromhex(header.get("checksum", "")))
 
     @property
     def modified_ns(self) -> int | None:
-        """The time of the last change where it came from, in nanoseconds since 1970."""
+        """The modification time of the local file that this entry was copied from, in nanoseconds since 1970."""
         return modified.unpack({modified.FAR: self.modified}) if isinstance(self.modified, list) else self.modified
 
     def attributes(self) -> dict[str, Any]:
-        """What its header has kept of a local file: see :func:`.local.apply`."""
-        known = {"mode": self.mode, **modified.pack(self.modified_ns)}
-        return {name: value for name, value in known.items() if value is not None}
+        """Return the stored permissions and modification time, in the form that :func:`gostore.client.local.apply`
+        takes.
+        """
+        stored = {"mode": self.mode, **modified.pack(self.modified_ns)}
+        return {name: value for name, value in stored.items() if value is not None}
 
 
 FIELDS: Final = len(Listed._fields)
-"""Nodes of later releases may send more."""
+"""The number of fields of an entry that this client knows. Further fields from newer nodes are ignored."""
 
 CONTAINER: Final = "fs"
-"""In db, of the directories."""
+"""The name of the db container that stores the directory entries."""
 
 Place = list[str]
-"""[path of a directory, its id if it is known, where to go on]"""
+"""A directory that is still to be listed: ``[path, directory id if known, position at which to resume]``."""
 
 Answer = tuple[list[tuple[str, list[Listed] | None]], list[Place]]
-"""Entries of directories by path, None for what is not there; and the directories that are still to be listed."""
+"""The result of a listing request: ``(path, entries)`` pairs, and the directories that are still to be listed.
+
+The entries are None for a directory that does not exist.
+"""
 
 
 async def list_tree(fs: FsHandle, path: str) -> dict[str, list[Listed]]:
-    """The entries of a directory and of all below it, by path; those below it begin with ``path``.
+    """List a directory recursively, and return the entries of each directory by its path, which begins with ``path``.
 
-    A directory that was removed meanwhile is missing. Raises as :meth:`FsHandle.list` for ``path`` itself.
+    A directory that is removed during the listing is omitted. For ``path`` itself, the errors of :meth:`FsHandle.list`
+    are raised.
     """
     top = names.from_text(path)
     connection = fs._connection()
-    found: dict[str, dict[str, Listed]] = {}  # by name, as a directory may come in parts
+    listings: dict[
+        str, dict[str, Listed]
+    ] = {}  # Entries are keyed by name, as a directory may arrive in several pages.
     waiting: dict[str | None, list[Place]] = {connection.leader(CONTAINER, top): [[top, "", ""]]}
-    """By the node that leads them, if it is known."""
+    """The directories that are still to be listed, grouped by the leader of their shard (None if unknown)."""
     running: dict[asyncio.Task[Answer], str | None] = {}
     try:
         while True:
-            for leader, places in waiting.items():
-                while places and [*running.values()].count(leader) < IN_FLIGHT:
-                    running[asyncio.ensure_future(_list(fs, places[:FOLDERS_MAX], leader))] = leader
-                    del places[:FOLDERS_MAX]
+            for leader, cursors in waiting.items():
+                while cursors and [*running.values()].count(leader) < IN_FLIGHT:
+                    running[asyncio.ensure_future(_list(fs, cursors[:FOLDERS_MAX], leader))] = leader
+                    del cursors[:FOLDERS_MAX]
             if not running:
                 break
             await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
@@ -100,27 +109,27 @@ async def list_tree(fs: FsHandle, path: str) -> dict[str, list[Listed]]:
                 folders, left = task.result()
                 for folder, entries in folders:
                     if entries is not None:
-                        found.setdefault(folder, {}).update((entry.name, entry) for entry in entries)
-                    elif folder == top:  # the error says why, or it was made meanwhile
-                        made = [Listed.from_header(entry) for entry in await fs.list(top)]
-                        found[top] = {entry.name: entry for entry in made}
-                        left += _below(top, made)
-                for place in left:
-                    leader = connection.leader(CONTAINER, f"{place[1]}/") if place[1] else None
-                    waiting.setdefault(leader, []).append(place)
+                        listings.setdefault(folder, {}).update((entry.name, entry) for entry in entries)
+                    elif folder == top:  # Raises the exact error, unless the directory was just created.
+                        top_entries = [Listed.from_header(entry) for entry in await fs.list(top)]
+                        listings[top] = {entry.name: entry for entry in top_entries}
+                        left += _below(top, top_entries)
+                for cursor in left:
+                    leader = connection.leader(CONTAINER, f"{cursor[1]}/") if cursor[1] else None
+                    waiting.setdefault(leader, []).append(cursor)
     finally:
         await end_all(running)
-    return {folder: list(entries.values()) for folder, entries in found.items()}
+    return {folder: list(entries.values()) for folder, entries in listings.items()}
 
 
 async def _list(fs: FsHandle, places: list[Place], leader: str | None) -> Answer:
     for attempt in range(1, ATTEMPTS_MAX + 1):
         try:
             answer = await fs._ask_tree("list_together", places, what=places[0][0], first=leader, repeatable=True)
-        except Timeout:  # the node was lost meanwhile; a busy one is waited for
+        except Timeout:  # The node has failed. A node that is merely busy causes no timeout.
             if attempt == ATTEMPTS_MAX:
                 raise
-        except UnknownFunction:  # a node of an earlier release
+        except UnknownFunction:  # The node runs an earlier release.
             break
         else:
             folders = [
@@ -132,17 +141,17 @@ async def _list(fs: FsHandle, places: list[Place], leader: str | None) -> Answer
 
 
 async def _list_alone(fs: FsHandle, paths: list[str]) -> Answer:
-    """The same with a call for each directory."""
+    """List directories with one request each, as a fallback for nodes that cannot list in batches."""
 
-    async def one(path: str) -> tuple[str, list[Listed] | None]:
+    async def list_one(path: str) -> tuple[str, list[Listed] | None]:
         try:
             return path, [Listed.from_header(entry) for entry in await fs.list(path)]
         except (NotFound, NotADirectory):
             return path, None
 
-    async with aclosing(as_done(paths, one, ONE_BY_ONE)) as listed:
+    async with aclosing(as_done(paths, list_one, ONE_BY_ONE)) as listed:
         folders = [folder async for folder in listed]
-    return folders, [place for path, entries in folders for place in _below(path, entries or ())]
+    return folders, [cursor for path, entries in folders for cursor in _below(path, entries or ())]
 
 
 def _below(path: str, entries: Iterable[Listed]) -> list[Place]:

@@ -1,7 +1,8 @@
-"""A file system of fsspec in which a path means the file of that name, and is a pattern only if there is none.
+"""An fsspec base class that takes a path literally if such a file exists, and as a glob pattern only otherwise.
 
-fsspec takes every path with ``*``, ``?`` or ``[`` for a pattern: ``rm("/log[1].csv")`` deletes ``/log1.csv``. Programs
-pass names from listings, so a file must be found by its own name. :meth:`glob` always takes a pattern.
+fsspec treats every path with ``*``, ``?`` or ``[`` as a pattern, so ``rm("/log[1].csv")`` would delete ``/log1.csv``.
+Programs pass names that they got from listings, so a file must be found under its own name. :meth:`glob` always takes a
+pattern.
 """
 
 from __future__ import annotations
@@ -16,52 +17,55 @@ from fsspec.utils import check_contained, other_paths
 
 
 class LiteralPaths(AsyncFileSystem):  # type: ignore[misc]
-    """See the module. The functions have the arguments of their base."""
+    """An fsspec file system in which an existing path is never expanded as a glob pattern.
+
+    The methods take the same arguments as those of the base class.
+    """
 
     async def _expand_path(
         self, path: Any, recursive: bool = False, maxdepth: int | None = None, assume_literal: bool = False
     ) -> list[str]:
         paths = [path] if isinstance(path, str | os.PathLike) else list(path)
-        named, patterns = paths, []
+        literals, patterns = paths, []
         if not assume_literal:
-            named = [one for one in paths if await self._names_one(one)]
-            patterns = [one for one in paths if one not in named]
-        found: dict[str, None] = {}
-        for some, literal in ((named, True), (patterns, False)):
-            if some:
-                found |= dict.fromkeys(
-                    await super()._expand_path(some, recursive=recursive, maxdepth=maxdepth, assume_literal=literal)
+            literals = [candidate for candidate in paths if await self._names_one(candidate)]
+            patterns = [candidate for candidate in paths if candidate not in literals]
+        expanded: dict[str, None] = {}
+        for group, literal in ((literals, True), (patterns, False)):
+            if group:
+                expanded |= dict.fromkeys(
+                    await super()._expand_path(group, recursive=recursive, maxdepth=maxdepth, assume_literal=literal)
                 )
-        return sorted(found)
+        return sorted(expanded)
 
     async def _names_one(self, path: Any) -> bool:
-        """Whether it looks like a pattern and is the name of something."""
+        """Return whether the path contains glob characters but names an existing file or directory."""
         return has_magic(os.fspath(path)) and bool(await self._exists(path))
 
-    # With two lists, the base copies from each path to its counterpart and looks for no pattern.
+    # Given two lists, the base class copies each path to its counterpart without expanding patterns.
 
     async def _get(
         self, rpath: Any, lpath: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any
     ) -> Any:
         if isinstance(rpath, str) and not isinstance(lpath, list) and await self._names_one(rpath):
-            if not (found := await self._sources(rpath, recursive, maxdepth)):
+            if not (sources := await self._sources(rpath, recursive, maxdepth)):
                 return None
             target = make_path_posix(lpath)
             into = trailing_sep(target) or os.path.isdir(target)
-            lpath = other_paths(found, target, exists=into and not trailing_sep(rpath))
+            lpath = other_paths(sources, target, exists=into and not trailing_sep(rpath))
             check_contained(target, lpath)
-            rpath = found
+            rpath = sources
         return await super()._get(rpath, lpath, recursive=recursive, maxdepth=maxdepth, **options)
 
     async def _copy(
         self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any
     ) -> Any:
         if isinstance(path1, str) and isinstance(path2, str) and await self._names_one(path1):
-            if not (found := await self._sources(path1, recursive, maxdepth)):
+            if not (sources := await self._sources(path1, recursive, maxdepth)):
                 return None
             into = trailing_sep(path2) or await self._isdir(path2)
-            path2 = other_paths(found, self._strip_protocol(path2), exists=into and not trailing_sep(path1))
-            path1 = found
+            path2 = other_paths(sources, self._strip_protocol(path2), exists=into and not trailing_sep(path1))
+            path1 = sources
         return await super()._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
 
     async def _put(
@@ -70,22 +74,22 @@ class LiteralPaths(AsyncFileSystem):  # type: ignore[misc]
         if isinstance(lpath, str) and isinstance(rpath, str) and has_magic(lpath) and os.path.exists(lpath):
             local = LocalFileSystem()
             source = make_path_posix(lpath)
-            found = local.expand_path([source], recursive=recursive, maxdepth=maxdepth, assume_literal=True)
+            sources = local.expand_path([source], recursive=recursive, maxdepth=maxdepth, assume_literal=True)
             if not recursive or maxdepth is not None:
-                found = [path for path in found if not local.isdir(path)]
-            if not found:
+                sources = [path for path in sources if not local.isdir(path)]
+            if not sources:
                 return None
             into = trailing_sep(rpath) or await self._isdir(rpath)
-            rpath = other_paths(found, self._strip_protocol(rpath), exists=into and not trailing_sep(source))
-            lpath = found
+            rpath = other_paths(sources, self._strip_protocol(rpath), exists=into and not trailing_sep(source))
+            lpath = sources
         return await super()._put(lpath, rpath, recursive=recursive, maxdepth=maxdepth, **options)
 
     async def _sources(self, path: str, recursive: bool, maxdepth: int | None) -> list[str]:
-        """What is copied; directories only with all that is in them."""
-        found = await self._expand_path(path, recursive=recursive, maxdepth=maxdepth)
+        """Return the paths to copy. Directories are included only in a recursive copy without a depth limit."""
+        expanded = await self._expand_path(path, recursive=recursive, maxdepth=maxdepth)
         if recursive and maxdepth is None:
-            return found
-        return [one for one in found if not await self._isdir(one)]
+            return expanded
+        return [source for source in expanded if not await self._isdir(source)]
 
 
 __all__ = ["LiteralPaths"]

@@ -1,7 +1,7 @@
-"""Local files and directories, for copies between them and a cluster.
+"""Helpers for local files and directories, used when copying between a local disk and a cluster.
 
-A local file is replaced only when its new content is complete: it is written beside the old one under another name,
-which then takes the old one's place. So whatever fails on the way leaves the old file as it was.
+A local file is replaced atomically: the new content is written to a temporary file (a *draft*) in the same directory,
+which is then renamed over the old file. A failure during the copy therefore leaves the old file intact.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from gostore.core import modified, names
 from gostore.core.errors import BadRequest
 
 LINK_TYPE: Final = "inode/symlink"
-"""MIME type of a symbolic link, whose content is its target."""
+"""The MIME type under which a symbolic link is stored. The file's content is the link's target."""
 
-OF_A_CLUSTER: Final = "it holds a cluster's data; to copy them, stop the cluster and name this directory itself"
-"""Why a directory is left out that is met on the way."""
+OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster and name this directory itself"
+"""The reason that is reported when a recursive copy skips the data directory of a cluster."""
 
 _NODE_FILES: Final = ((b"anchor", b"place"), (b"incarnation", b"wal"))
-"""Either pair is in every directory of a node; the second also in those of earlier releases."""
+"""Pairs of file names that identify a node's data directory. Directories of earlier releases have only the second."""
 
 _TRACES: Final = (*(b"/" + first for first, _ in _NODE_FILES), b"/" + os.fsencode(RECORD))
-"""A directory without any of them holds no cluster."""
+"""The files for a quick test: a directory that has none of them is not the data directory of a cluster or node."""
 
 _DRAFTS: Final = itertools.count()
 
@@ -40,18 +40,18 @@ Local = str | bytes | os.PathLike[str]
 
 
 def show(path: Local) -> str:
-    """A local path for a message, in characters that every terminal can print."""
+    """Return a local path quoted for a message, with unprintable characters escaped."""
     return ascii(os.fsdecode(path)) if not os.fsdecode(path).isprintable() else repr(os.fsdecode(path))
 
 
 def attributes(status: os.stat_result) -> dict[str, Any]:
-    """What a header keeps of a local file beside its content."""
+    """Return the attributes of a local file that its header stores: permission bits and modification time."""
     return {"mode": stat.S_IMODE(status.st_mode) & 0o777, "modified_ns": status.st_mtime_ns}
 
 
 def apply(path: Local, header: dict[str, Any], *, link: bool = False) -> None:
-    """Give a local file or directory the permissions and the time that its header has kept, if any."""
-    # Of another owner, on a file system without, or a time that this system has not.
+    """Set the permissions and modification time of a local path from its header, ignoring failures."""
+    # This fails if another user owns the file, the file system lacks these attributes, or the time is out of range.
     with suppress(OSError, NotImplementedError, OverflowError):
         if "mode" in header and not link:
             os.chmod(path, header["mode"])
@@ -60,8 +60,9 @@ def apply(path: Local, header: dict[str, Any], *, link: bool = False) -> None:
 
 
 def holds_cluster(path: Local) -> bool:
-    """Whether a directory belongs to a cluster or a single node. If its nodes are running and their files are replaced,
-    acknowledged data is lost.
+    """Return whether a directory is the data directory of a cluster or of a single node.
+
+    Copies skip such directories, because replacing the files of a running node loses acknowledged data.
     """
     root = os.fsencode(path)
     if not os.path.isdir(root) or all(map(_is_missing, [root + trace for trace in _TRACES])):
@@ -73,13 +74,14 @@ def holds_cluster(path: Local) -> bool:
             record = json.load(file)
     except FileNotFoundError:
         return False
-    except (OSError, ValueError):  # closed or damaged: it may be one
+    except (OSError, ValueError):  # An unreadable or damaged file may still be a cluster's.
         return True
-    return isinstance(record, dict) and {"secret", "nodes"} <= record.keys()  # other programs use this name, too
+    # Other programs also use the name cluster.json, so check the content.
+    return isinstance(record, dict) and {"secret", "nodes"} <= record.keys()
 
 
 def _is_missing(path: bytes) -> bool:
-    """Whether there is no such file. False also if the system refuses to say."""
+    """Return whether the path certainly does not exist. Any other error, such as a denied permission, gives False."""
     try:
         os.lstat(path)
     except FileNotFoundError:
@@ -90,8 +92,10 @@ def _is_missing(path: bytes) -> bool:
 
 
 def may_fill(root: Local) -> bool:
-    """Whether files may also go into a cluster's directories at and below ``root``: when that is one, it was named
-    itself, to restore it. Raises :class:`BadRequest` if the cluster runs.
+    """Return whether a download into ``root`` may write into the data directories of a cluster.
+
+    It may only if ``root`` itself is such a directory: the user has then named it in order to restore it. Raises
+    :class:`BadRequest` if that cluster is running.
     """
     if not holds_cluster(root):
         return False
@@ -112,32 +116,32 @@ def may_fill(root: Local) -> bool:
 
 @contextmanager
 def replacing(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[BinaryIO]:
-    """A file to write ``path``'s new content to; it takes its place when the block ends without an error.
+    """Yield a temporary file that atomically replaces ``path`` if the block ends without an error.
 
-    ``header``: see :func:`apply`. ``follow``: of a symbolic link, replace the file it leads to, not the link; and write
-    a device or pipe directly (see :func:`is_stream`), which is refused otherwise. Raises :class:`BadRequest` that names
-    the path.
+    ``header``: the attributes to set; see :func:`apply`. ``follow``: if ``path`` is a symbolic link, replace its target
+    instead of the link; and write directly to a device or pipe (see :func:`is_stream`), which is otherwise rejected.
+    Raises :class:`BadRequest`, with the path in its message.
     """
-    given, header = os.fsencode(path), header or {}
+    encoded, header = os.fsencode(path), header or {}
     try:
-        known = _status(given, follow=follow)
-        if known is not None and stat.S_ISDIR(known.st_mode):
+        existing = _status(encoded, follow=follow)
+        if existing is not None and stat.S_ISDIR(existing.st_mode):
             raise BadRequest(f"{show(path)} cannot be written: it is a directory")
-        if known is not None and not stat.S_ISREG(known.st_mode):
+        if existing is not None and not stat.S_ISREG(existing.st_mode):
             if not follow:
-                raise BadRequest(f"{show(path)} cannot be written: it is no regular file")
-            with open(given, "wb") as out:  # by this name: that of a pipe behind /dev/stdout leads nowhere
+                raise BadRequest(f"{show(path)} cannot be written: it is not a regular file")
+            with open(encoded, "wb") as out:  # Do not resolve the path: the pipe behind /dev/stdout has no real path.
                 yield out
             return
-        target = os.path.realpath(given) if follow else os.path.abspath(given)
+        target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
         folder = os.path.dirname(target)
         os.makedirs(folder, exist_ok=True)
-        draft = _draft(folder, must=known is None)
-    except BrokenPipeError:  # its reader has had enough
+        draft = _draft(folder, must=existing is None)
+    except BrokenPipeError:  # The reader has closed the pipe.
         raise
     except OSError as error:
         raise _unwritable(path, error) from None
-    if draft is None:  # the file may be changed, but nothing be added beside it
+    if draft is None:  # The file is writable, but its directory is not.
         with tempfile.TemporaryFile() as spool:
             yield spool
             try:
@@ -148,16 +152,17 @@ def replacing(path: Local, header: dict[str, Any] | None = None, *, follow: bool
     try:
         with draft:
             yield draft
-        if known is not None:
-            os.chmod(draft.name, stat.S_IMODE(known.st_mode))
+        if existing is not None:
+            os.chmod(draft.name, stat.S_IMODE(existing.st_mode))
         apply(draft.name, header)
         try:
             os.replace(draft.name, target)
         except OSError as error:
             if error.errno != errno.EBUSY:
                 raise
-            with open(draft.name, "rb") as whole:  # a file that is mounted by itself, as into a container
-                _overwrite(target, whole, header)
+            # The file is a mount point, as in a container, so it cannot be renamed over.
+            with open(draft.name, "rb") as complete:
+                _overwrite(target, complete, header)
     except OSError as error:
         raise _unwritable(path, error) from None
     finally:
@@ -166,16 +171,16 @@ def replacing(path: Local, header: dict[str, Any] | None = None, *, follow: bool
 
 
 def _status(path: bytes, *, follow: bool) -> os.stat_result | None:
-    """None where there is nothing, or a link that is to be replaced. Raises ``OSError``."""
+    """Return the path's ``stat`` result, or None if it is missing or a link to be replaced. Raises ``OSError``."""
     try:
-        found = os.stat(path, follow_symlinks=follow)
+        status = os.stat(path, follow_symlinks=follow)
     except FileNotFoundError:
         return None
-    return None if stat.S_ISLNK(found.st_mode) else found
+    return None if stat.S_ISLNK(status.st_mode) else status
 
 
 def is_stream(path: Local) -> bool:
-    """Whether :func:`replacing` writes there directly, so that what was written cannot be taken back."""
+    """Return whether the path is a pipe or device, to which :func:`replacing` writes directly and irrevocably."""
     return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
 
 
@@ -187,7 +192,10 @@ def _overwrite(target: bytes, content: BinaryIO, header: dict[str, Any]) -> None
 
 
 def _draft(folder: bytes, *, must: bool) -> BinaryIO | None:
-    """A new file in a directory, with the permissions that a new file gets there; None where none may be made."""
+    """Create and open a temporary file in ``folder``, with the default permissions for new files.
+
+    If the directory is not writable, return None, or raise ``PermissionError`` if ``must`` is set.
+    """
     while True:
         try:
             return open(draft_name(folder), "xb")
@@ -200,7 +208,10 @@ def _draft(folder: bytes, *, must: bool) -> BinaryIO | None:
 
 
 def draft_name(folder: bytes) -> bytes:
-    """Another one each time, and none that a killed process has left: in a container, all have the same number."""
+    """Return an unused path for a temporary file in ``folder``.
+
+    Leftovers of killed processes are skipped, because in a container every run may get the same process id.
+    """
     while True:
         name = os.path.join(folder, b".gostore-%d-%d.part" % (os.getpid(), next(_DRAFTS)))
         if not os.path.lexists(name):
@@ -213,8 +224,9 @@ def _unwritable(path: Local, error: OSError) -> BadRequest:
 
 @contextmanager
 def set_aside(path: bytes) -> Iterator[None]:
-    """Make room for something else at ``path``. What was there is deleted when the block has put something in its
-    place, and otherwise comes back. Raises ``OSError``.
+    """Move the file or directory at ``path`` aside while the block creates its replacement.
+
+    The old entry is deleted if the block has created ``path``, and restored otherwise. Raises ``OSError``.
     """
     aside = draft_name(os.path.dirname(path))
     os.rename(path, aside)
@@ -229,7 +241,7 @@ def set_aside(path: bytes) -> Iterator[None]:
 
 @contextmanager
 def unlocking() -> Iterator[Callable[[bytes], None]]:
-    """A function that lets the user write into a directory of his that is read-only, until the block ends."""
+    """Yield a function that makes a read-only directory of the user writable. The modes are restored on exit."""
     modes: dict[bytes, int] = {}
 
     def unlock(folder: bytes) -> None:
@@ -243,7 +255,7 @@ def unlocking() -> Iterator[Callable[[bytes], None]]:
         yield unlock
     finally:
         for folder, mode in modes.items():
-            with suppress(OSError):  # it may be gone
+            with suppress(OSError):  # The directory may have been deleted.
                 os.chmod(folder, mode)
 
 
@@ -252,7 +264,7 @@ def _open_to_user(folder: bytes) -> bool:
 
 
 def remove(path: bytes) -> None:
-    """Delete a file, a link, or a directory with its content, also if that is read-only. Raises ``OSError``."""
+    """Delete a file, a link or a directory tree, even if it has read-only directories. Raises ``OSError``."""
     if os.path.isdir(path) and not os.path.islink(path):
         for folder, _, _ in os.walk(path):
             if not _open_to_user(folder):
@@ -263,7 +275,7 @@ def remove(path: bytes) -> None:
 
 
 def make_link(path: bytes, target: bytes, header: dict[str, Any]) -> None:
-    """Make a symbolic link, in the place of a file or link that is there. Raises ``OSError``."""
+    """Create a symbolic link, atomically replacing an existing file or link. Raises ``OSError``."""
     if os.path.islink(path) and os.readlink(path) == target:
         apply(path, header, link=True)
         return
@@ -278,7 +290,11 @@ def make_link(path: bytes, target: bytes, header: dict[str, Any]) -> None:
 
 
 class Entry(NamedTuple):
-    """Something below a local directory. ``path``: relative, as the cluster stores it. ``kind``: dir, file, link."""
+    """An entry found by scanning a local directory tree.
+
+    ``path`` is the relative path as the cluster stores it, and ``local`` the path on the local disk. ``kind`` is
+    ``dir``, ``file`` or ``link``.
+    """
 
     path: str
     local: bytes
@@ -288,14 +304,17 @@ class Entry(NamedTuple):
 
 @dataclass(slots=True)
 class Skipped:
-    """What could not be copied: ``[name, why]`` each. ``tell`` is called with each as one line."""
+    """Collects the entries that a copy had to skip.
+
+    ``listed`` holds a ``[name, reason]`` pair for each. ``tell`` is called with a one-line warning for each.
+    """
 
     tell: Callable[[str], None]
     listed: list[list[str]] = field(default_factory=list)
     unread: dict[str, None] = field(default_factory=dict)
-    """Relative paths of what :func:`scan` could not read, and so what is below them; empty: the root."""
+    """The relative paths that :func:`scan` could not read, so that their content is unknown. ``""`` is the root."""
     kept: dict[str, None] = field(default_factory=dict)
-    """Relative paths of clusters, pipes and devices. They are never replaced, and nothing below them is."""
+    """The relative paths of cluster directories, pipes and devices. Nothing at or below them is ever replaced."""
 
     def add(self, name: Local, why: str) -> None:
         self.listed.append([show(name)[1:-1], why])
@@ -306,22 +325,22 @@ class Skipped:
 
 
 def scan(root: Local, skipped: Skipped) -> Iterator[Entry]:
-    """Everything below a local directory, each directory before what is in it, by name. Links are not followed.
+    """Yield all entries below a local directory, sorted by name and with each directory before its content.
 
-    The directory of a cluster is left out, unless it is ``root``, which the user has named.
+    Symbolic links are not followed. The data directory of a cluster is skipped, unless the user named it as ``root``.
     """
     stack = [(os.fsencode(root), "")]
-    whole = holds_cluster(root)
+    root_is_cluster = holds_cluster(root)
     while stack:
         folder, base = stack.pop()
         try:
-            with os.scandir(folder) as found:
-                items = sorted(found, key=lambda item: item.name)
+            with os.scandir(folder) as iterator:
+                items = sorted(iterator, key=lambda item: item.name)
         except OSError as error:
             skipped.add(folder, f"it cannot be read: {error.strerror}")
             skipped.unread[base.rstrip("/")] = None
             continue
-        below = []
+        subdirectories = []
         for item in items:
             path = f"{base}{names.from_local(item.name)}"
             try:
@@ -332,18 +351,18 @@ def scan(root: Local, skipped: Skipped) -> Iterator[Entry]:
                 continue
             kind = _KINDS.get(status.st_mode & _KIND)
             if kind is None:
-                skipped.add(item.path, "it is no file, directory or symbolic link")
+                skipped.add(item.path, "it is not a regular file, a directory or a symbolic link")
                 skipped.kept[path] = None
                 continue
-            if kind != "file" and not whole and holds_cluster(item.path):
+            if kind != "file" and not root_is_cluster and holds_cluster(item.path):
                 skipped.kept[path] = skipped.unread[path] = None
                 if kind == "dir":
                     skipped.add(item.path, OF_A_CLUSTER)
                     continue
             yield Entry(path, item.path, kind, status)
             if kind == "dir":
-                below.append((item.path, f"{path}/"))
-        stack += reversed(below)
+                subdirectories.append((item.path, f"{path}/"))
+        stack += reversed(subdirectories)
 
 
 _KIND: Final = stat.S_IFMT(0o177_777)

@@ -1,7 +1,8 @@
-"""The files of a cluster that is named by its place. The connection is opened at the first use.
+"""A lazily opened connection to a cluster's file system, used by the fsspec adapter.
 
-A place is what ``--at`` takes: the directory of a cluster, or ``HOST:PORT``. A directory may get a cluster with other
-addresses or another secret while a program runs; its record is therefore checked before each use.
+The cluster is given by its location, as for ``--at``: its directory, or ``HOST:PORT``. While a program runs, the
+directory may get a new cluster with other addresses or another secret, so its ``cluster.json`` is checked before each
+use.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ _Stamp = tuple[int, int, int] | None
 
 
 class Located(SyncTwins):
-    """See the module. ``at``: a place as :func:`~gostore.client.target.absolute` returns it."""
+    """Connects to the cluster at ``at`` on first use, and reconnects when its ``cluster.json`` names another target.
+
+    ``at`` is a location as :func:`~gostore.client.target.absolute` returns it.
+    """
 
     def __init__(self, at: str) -> None:
         self._runner: ClientThread = client_thread()
@@ -34,30 +38,33 @@ class Located(SyncTwins):
         self._current: tuple[_Stamp, Target, StoreClient] | None = None
 
     async def fs(self) -> FsHandle:
-        """Raises the errors of :func:`~gostore.client.target.read_connection` and of :meth:`StoreClient.open`."""
+        """Return the cluster's file handle, connecting first if necessary.
+
+        Raises the errors of :func:`~gostore.client.target.read_connection` and of :meth:`StoreClient.open`.
+        """
         async with self._opening:
-            known, stamp = self._current, self._stamp()
-            if known is None or known[0] != stamp:
+            current, stamp = self._current, self._stamp()
+            if current is None or current[0] != stamp:
                 target = read_connection(self._at)
-                if known is None or known[1] != target:
+                if current is None or current[1] != target:
                     client = await StoreClient(target).open()
-                    # The one before goes on for those that use it still.
+                    # A replaced client stays open until its last user drops it.
                     weakref.finalize(client, _close, client._connected(), self._runner)
                 else:
-                    client = known[2]
-                known = self._current = stamp, target, client
-            return known[2].fs
+                    client = current[2]
+                current = self._current = stamp, target, client
+            return current[2].fs
 
     fs_sync = sync_twin(fs)
 
     @property
     def ready(self) -> FsHandle | None:
-        """The result of :meth:`fs` if it needs no waiting."""
-        known = self._current
-        return known[2].fs if known is not None and known[0] == self._stamp() else None
+        """The cluster's file handle if the connection is open and up to date, otherwise None."""
+        current = self._current
+        return current[2].fs if current is not None and current[0] == self._stamp() else None
 
     def _stamp(self) -> _Stamp:
-        """Another one whenever the record was written; None where there is none."""
+        """Return a fingerprint of ``cluster.json`` that changes with every write, or None if the file is missing."""
         try:
             status = os.stat(os.path.join(self._at, RECORD))
         except OSError:
@@ -66,6 +73,6 @@ class Located(SyncTwins):
 
 
 def _close(connection: Connection, thread: ClientThread) -> None:
-    """Without waiting: this is called in any thread, also in the connection's own."""
+    """Schedule the connection's closing without waiting, because a finalizer may run in the client thread itself."""
     if thread.usable:
         asyncio.run_coroutine_threadsafe(connection.close(), thread.loop)

@@ -1,4 +1,4 @@
-"""The newest view wins: nodes may disagree about the cluster, and the one with the highest epoch is believed. Pure."""
+"""Resolves conflicting membership reports from nodes: the report with the highest epoch wins. Does no I/O."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ Status = Mapping[str, Any]
 
 
 def newest(statuses: Mapping[str, Status]) -> str | None:
-    """The node whose status has the highest epoch, the first of several; None if there is no status."""
+    """Return the node whose status has the highest epoch (the first one in a tie), or None if there is no status."""
     return max(statuses, key=lambda name: int(statuses[name]["epoch"]), default=None)
 
 
 class Opinions:
-    """What nodes have reported about the states of members. A report with a lower epoch than the last is ignored."""
+    """The latest reported state of each member. A report with a lower epoch than the stored one is ignored."""
 
     def __init__(self) -> None:
         self._reports: dict[str, tuple[int, str]] = {}
@@ -25,15 +25,15 @@ class Opinions:
         return max((epoch for epoch, _ in self._reports.values()), default=0)
 
     def hear(self, member: str, epoch: int, state: str) -> None:
-        """A node reports that in the view with this epoch, ``member`` is in ``state``."""
+        """Record a report that ``member`` is in ``state`` in the membership view with this epoch."""
         if epoch >= self._reports.get(member, (0, ""))[0]:
             self._reports[member] = (epoch, state)
 
     def hear_all(self, status: Status) -> None:
-        """A node reports its whole view."""
+        """Record the states of all members from a node's status."""
         for member, facts in status["members"].items():
             self.hear(member, status["epoch"], facts["state"])
 
     def state_of(self, member: str) -> str:
-        """The state of a member; ``joining`` until there is a report about it."""
+        """Return a member's latest reported state, or ``joining`` if there is no report about it yet."""
         return self._reports.get(member, (0, "joining"))[1]

@@ -1,4 +1,4 @@
-"""Handles of single nodes, and what a testbed knows about their processes."""
+"""Handles for the individual nodes of a cluster (``cluster.nodes``), and the states of their processes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from gostore.core.twins import Runner, SyncTwins, sync_twin
 
 
 class Life(StrEnum):
-    """State of a node's process, as the testbed knows it."""
+    """The state of a node's process, as the testbed knows it."""
 
     STARTING = "starting"
     RUNNING = "running"
@@ -22,17 +22,17 @@ class Life(StrEnum):
 
     @property
     def alive(self) -> bool:
-        """Whether the process exists: it is running or paused."""
+        """Whether the process exists: it is starting, running or paused."""
         return self in (Life.STARTING, Life.RUNNING, Life.PAUSED)
 
     @property
     def answers(self) -> bool:
-        """Whether the process can answer requests."""
+        """Whether the process can reply to requests: it is starting or running."""
         return self in (Life.STARTING, Life.RUNNING)
 
 
 class Lives(Protocol):
-    """Starts and ends nodes; the ``faults`` of a testbed implement it."""
+    """The interface for killing, pausing, resuming and restarting nodes. A testbed's ``faults`` implements it."""
 
     async def kill(self, node: str) -> None: ...
     async def pause(self, node: str) -> None: ...
@@ -41,7 +41,7 @@ class Lives(Protocol):
 
 
 class Owner(Protocol):
-    """What a handle needs from its testbed."""
+    """The interface through which a :class:`NodeHandle` calls the testbed that owns its node."""
 
     @property
     def faults(self) -> Lives: ...
@@ -55,7 +55,7 @@ class Owner(Protocol):
 
 
 class NodeHandle(SyncTwins):
-    """One node of a cluster: ``cluster.nodes["n2"]``."""
+    """A handle for inspecting and controlling one node of a cluster: ``cluster.nodes["n2"]``."""
 
     def __init__(self, owner: Owner, runner: Runner, name: str) -> None:
         self._owner = owner
@@ -64,27 +64,29 @@ class NodeHandle(SyncTwins):
 
     @property
     def life(self) -> Life:
-        """State of the node's process, as the testbed knows it."""
+        """The state of the node's process, as the testbed knows it."""
         return self._owner.life_of(self.name)
 
     @property
     def state(self) -> str:
-        """``killed``, ``paused``, ... if the testbed knows it; otherwise as the members see it: ``online``, ..."""
+        """The node's state: that of its process (``killed``, ``paused``, ...) if the testbed knows it to be down or
+        paused, otherwise its membership state (``online``, ...).
+        """
         return self._owner.state_of(self.name)
 
     @property
     def state_words(self) -> str:
-        """The state for people: a process that ended is "down", as in every picture, and how it ended is added."""
+        """The node's state for display. A killed or crashed node is ``down (killed)`` or ``down (crashed)``."""
         return f"down ({self.state})" if self.life in (Life.KILLED, Life.CRASHED) else self.state
 
     @property
     def pid(self) -> int | None:
-        """Process id; None if the node is not running, or simulated."""
+        """The process id, or None if the node is simulated or not running."""
         return self._owner.pid_of(self.name)
 
     @property
     def rest_url(self) -> str | None:
-        """URL of its REST interface; None if it has none or is not running."""
+        """The URL of the node's REST interface, or None if it has none or is not running."""
         return self._owner.rest_url_of(self.name)
 
     async def kill(self) -> None:
@@ -106,38 +108,38 @@ class NodeHandle(SyncTwins):
     resume_sync = sync_twin(resume)
 
     async def restart(self) -> None:
-        """Start the node again with its data; a running one is killed first. Returns when the node answers."""
+        """Restart the node with its data, killing it first if it is running. Returns when the node replies."""
         await self._owner.faults.restart(self.name)
 
     restart_sync = sync_twin(restart)
 
     async def remove(self) -> None:
-        """Remove the node permanently: its data move to the other nodes, the process ends, and its name can be reused.
+        """Remove the node permanently: its data move to the other nodes, the process exits, and its name can be reused.
 
-        This works also for a node that is down; the other nodes then replace the copies that it held. Raises
-        :class:`BadRequest` for the last node, and :class:`Timeout` if moving the data takes too long. The move
-        continues then, and the call can be repeated.
+        This also works for a node that is down; the other nodes then replace the replicas that it held. Raises
+        :class:`BadRequest` for the last node, and :class:`Timeout` if moving the data takes too long. In that case the
+        move continues, and the call can be repeated.
         """
         await self._owner.remove_node(self.name)
 
     remove_sync = sync_twin(remove)
 
     async def status(self) -> dict[str, Any]:
-        """Status reported by the node: its state, epoch, shards and counters, and how it sees the other nodes."""
-        found: dict[str, Any] = await self._owner.call(self.name, "admin", "status")
-        return found
+        """Return the node's status report: its state, epoch, shards and counters, and its view of the other nodes."""
+        status: dict[str, Any] = await self._owner.call(self.name, "admin", "status")
+        return status
 
     status_sync = sync_twin(status)
 
     async def statistics(self) -> dict[str, Any]:
-        """Figures since the start of the node, grouped by part."""
-        found: dict[str, Any] = await self._owner.call(self.name, "admin", "statistics")
-        return found
+        """Return the node's metrics since its start, grouped by component."""
+        metrics: dict[str, Any] = await self._owner.call(self.name, "admin", "statistics")
+        return metrics
 
     statistics_sync = sync_twin(statistics)
 
     def logs(self, lines: int = 20) -> str:
-        """The last ``lines`` lines of the node's log."""
+        """Return the last ``lines`` lines of the node's log."""
         return "\n".join(self._owner.log_of(self.name, lines))
 
     def __repr__(self) -> str:
@@ -145,7 +147,7 @@ class NodeHandle(SyncTwins):
 
 
 class UnknownNode(BadRequest, KeyError):
-    """No node has this name. Also a ``KeyError``, because :class:`Nodes` is a mapping."""
+    """The error for a name that no node has. It is also a ``KeyError``, because :class:`Nodes` is a mapping."""
 
     code = "unknown_node"
 
@@ -154,12 +156,12 @@ class UnknownNode(BadRequest, KeyError):
 
 
 class Nodes(Mapping[str, NodeHandle]):
-    """The nodes of a cluster by name, in the order of their start."""
+    """A mapping from node names to :class:`NodeHandle` objects, in the order in which the nodes were started."""
 
     def __init__(self) -> None:
         self._nodes: dict[str, NodeHandle] = {}
         self.where: Callable[[], str] = lambda: ""
-        """The end of a message: in which run, for a world that can be replayed."""
+        """A function that returns a suffix for error messages. In a simulation, the suffix identifies the run."""
 
     def __getitem__(self, name: str) -> NodeHandle:
         try:
@@ -174,11 +176,11 @@ class Nodes(Mapping[str, NodeHandle]):
         return len(self._nodes)
 
     def add(self, node: NodeHandle) -> None:
-        """Used by the testbed."""
+        """Register a node's handle. Only the testbed calls this."""
         self._nodes[node.name] = node
 
     def remove(self, name: str) -> None:
-        """Used by the testbed."""
+        """Unregister a node's handle, without affecting the node. Only the testbed calls this."""
         del self._nodes[name]
 
     def __repr__(self) -> str:

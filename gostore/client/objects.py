@@ -1,4 +1,4 @@
-"""The database of a cluster: ``cluster.db``."""
+"""The client API of a cluster's database: ``cluster.db``."""
 
 from __future__ import annotations
 
@@ -20,13 +20,14 @@ from gostore.core.twins import Runner, SyncTwins, sync_iterator_twin, sync_twin
 T = TypeVar("T")
 
 RETRY_PAUSE_S: Final = 0.01
-"""Mean pause before the second attempt of a transaction; it doubles, with jitter, up to 32 times this."""
+"""The base of the backoff between attempts of a transaction, in seconds. It doubles, with jitter, up to 32 times this.
+"""
 
 Step = str | int
 
 
 class TransactionHandle(SyncTwins):
-    """A transaction: it reads from a snapshot, keeps its writes private, and commits them at once.
+    """An optimistic transaction: it reads from a snapshot, buffers its writes, and commits them atomically.
 
         async with db.transaction() as t:
             if await t.get("accounts", "alice", "balance") >= 10:
@@ -34,10 +35,10 @@ class TransactionHandle(SyncTwins):
                 t.add("accounts", "bob", 10, "balance")
 
     Leaving the block commits the transaction; an exception aborts it. The commit raises :class:`Conflict` if data that
-    were read have changed in the meantime; then nothing was written. :meth:`DbHandle.transact` repeats such a
+    were read have changed in the meantime; then nothing was written. :meth:`DbHandle.transact` retries such a
     transaction for you.
 
-    At most 1,024 reads and writes, 4 MiB in total.
+    A transaction has at most 1,024 reads and writes, and 4 MiB in total.
     """
 
     def __init__(self, runner: Runner, transaction: Transaction) -> None:
@@ -45,19 +46,19 @@ class TransactionHandle(SyncTwins):
         self._transaction = transaction
 
     async def get(self, container: str, key: str, *path: Step, default: Value = None) -> Value:
-        """The value of an object or of a part of it, including your own writes. ``default`` if there is none."""
+        """Return the value of an object or of its part at ``path``, or ``default``. Your own writes are visible."""
         return await self._transaction.get(container, key, path, default)
 
     get_sync = sync_twin(get)
 
     async def exists(self, container: str, key: str) -> bool:
-        """Whether the object exists, including your own writes."""
+        """Return whether the object exists, taking your own writes into account."""
         return await self._transaction.exists(container, key)
 
     exists_sync = sync_twin(exists)
 
     async def scan(self, container: str, prefix: str = "", *, limit: int = SCAN_LIMIT_MAX) -> list[tuple[str, Value]]:
-        """The first ``limit`` (key, value) pairs with this prefix, sorted by key.
+        """Return the first ``limit`` (key, value) pairs with this prefix, sorted by key.
 
         If another transaction adds or changes a key in this range, the commit raises :class:`Conflict`.
         """
@@ -88,7 +89,7 @@ class TransactionHandle(SyncTwins):
     commit_sync = sync_twin(commit)
 
     def abort(self) -> None:
-        """Discard the writes."""
+        """Abort the transaction and discard its writes."""
         self._transaction.abort()
 
     async def __aenter__(self) -> Self:
@@ -105,16 +106,16 @@ class TransactionHandle(SyncTwins):
 
 
 class DbHandle(SyncTwins):
-    """Containers of nested objects.
+    """A client handle for a cluster's database, which stores nested objects by key in named containers.
 
     A value consists of None, booleans, numbers, strings, bytes, lists, and dictionaries with string keys. It has at
-    most 1 MiB when packed (``db.value_size_bytes_max``) and 64 levels; a key has at most 1 KiB
+    most 1 MiB when serialized (``db.value_size_bytes_max``) and 64 levels; a key has at most 1 KiB
     (``db.key_size_bytes_max``). Any node can serve any call; ``via`` selects one by name. A write returns when a
     majority of the replicas has synced it.
 
-    All functions raise :class:`NotFound` for an unknown container, :class:`WrongType` for a path that does not fit the
-    value, :class:`TooLarge`, :class:`Unavailable` (nothing happened: try again) and :class:`Timeout` (a write may have
-    happened).
+    All methods can raise :class:`NotFound` for an unknown container, :class:`WrongType` for a path that does not fit
+    the value, :class:`TooLarge`, :class:`Unavailable` (nothing happened: try again) and :class:`Timeout` (a write may
+    have happened).
     """
 
     def __init__(self, runner: Runner, connection: Callable[[], Connection]) -> None:
@@ -131,10 +132,10 @@ class DbHandle(SyncTwins):
     ) -> None:
         """Create a container.
 
-        If it exists with the same options, nothing happens; otherwise raises :class:`AlreadyExists`.
+        If it exists with the same options, nothing happens; with other options, :class:`AlreadyExists` is raised.
 
-        ``separator``: keys with the same text before its first occurrence are stored in the same shard, for example
-        ``"/"``. ``replication``: the replication policy; by default the cluster's setting ``db.replication``.
+        ``separator``, for example ``"/"``: keys with the same prefix before its first occurrence are stored in the same
+        shard. ``replication``: the replication policy; by default the cluster's setting ``db.replication``.
         """
         await self._store(None).create_container(name, separator=separator, replication=replication)
 
@@ -147,7 +148,7 @@ class DbHandle(SyncTwins):
     drop_container_sync = sync_twin(drop_container)
 
     async def containers(self) -> dict[str, dict[str, Any]]:
-        """All containers: name -> options."""
+        """Return the options of all containers, by name."""
         return await self._store(None).containers()
 
     containers_sync = sync_twin(containers)
@@ -163,13 +164,13 @@ class DbHandle(SyncTwins):
         consistency: str = "linearizable",
         via: str | None = None,
     ) -> Value:
-        """The value of an object or of a part of it at ``path``. ``default`` if there is none.
+        """Return the value of an object or of its part at ``path``, or ``default`` if there is none.
 
-        ``consistency``: ``"linearizable"`` returns the latest value. ``"stale"`` returns what the nearest replica has
-        applied; this may be outdated, but works without a majority.
+        ``consistency``: ``"linearizable"`` returns the latest value. ``"stale"`` returns the value that the nearest
+        replica has applied; this may be outdated, but works without a majority.
         """
-        found = await self._store(via).get(container, key, path, consistency=consistency)
-        return found.value if found.found else default
+        result = await self._store(via).get(container, key, path, consistency=consistency)
+        return result.value if result.found else default
 
     get_sync = sync_twin(get)
 
@@ -197,16 +198,16 @@ class DbHandle(SyncTwins):
     async def scan(
         self, container: str, prefix: str = "", *, limit: int | None = None, via: str | None = None
     ) -> list[tuple[str, Value]]:
-        """All (key, value) pairs with this prefix, sorted by key, or the first ``limit`` of them.
+        """Return all (key, value) pairs with this prefix, sorted by key, or the first ``limit`` of them.
 
-        Large results are read in several pages, which may reflect different moments; use a transaction to read one
-        state.
+        Large results are read in several pages, which may reflect different moments; use a transaction to read a
+        consistent snapshot.
         """
         entries: list[Entry] = []
         start: str | None = ""
         while start is not None and (limit is None or len(entries) < limit):
-            wish = SCAN_LIMIT_MAX if limit is None else min(limit - len(entries), SCAN_LIMIT_MAX)
-            page = await self._store(via).scan(container, prefix, start=start, limit=wish)
+            page_limit = SCAN_LIMIT_MAX if limit is None else min(limit - len(entries), SCAN_LIMIT_MAX)
+            page = await self._store(via).scan(container, prefix, start=start, limit=page_limit)
             entries += page.entries
             start = page.next_start
         return [(entry.key, entry.value) for entry in entries]
@@ -214,7 +215,7 @@ class DbHandle(SyncTwins):
     scan_sync = sync_twin(scan)
 
     async def keys(self, container: str, prefix: str = "", *, via: str | None = None) -> AsyncIterator[str]:
-        """All keys with this prefix, sorted, one after the other: ``async for key in db.keys("notes")``."""
+        """Yield all keys with this prefix in sorted order: ``async for key in db.keys("notes")``."""
         start: str | None = ""
         while start is not None:
             page = await self._store(via).scan(container, prefix, start=start)
@@ -227,7 +228,7 @@ class DbHandle(SyncTwins):
     # transactions
 
     def transaction(self, *, via: str | None = None) -> TransactionHandle:
-        """Begin a transaction, for ``async with`` or ``with``. It is tried once; see :meth:`transact`."""
+        """Begin a transaction, for ``async with`` or ``with``. It is not retried; see :meth:`transact` for retries."""
         return TransactionHandle(self._runner, Transaction(self._store(via)))
 
     async def transact(
@@ -259,7 +260,7 @@ class DbHandle(SyncTwins):
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:
         """Run a block of operations as one transaction, with a single round trip. Returns the values of its results.
 
-        The node repeats it after a conflict. After a :class:`Timeout` it may have happened.
+        The node retries the block after a conflict. After a :class:`Timeout`, the block may have been committed.
         """
         reply = await self._connection().call("db", "run", block.to_wire(), via=via)
         return list(reply.value)
@@ -290,7 +291,7 @@ class DbHandle(SyncTwins):
         )
 
     async def shards(self) -> list[dict[str, Any]]:
-        """The leader (``primary``) and the replicas of every shard."""
+        """Return the leader (``primary``) and the replicas of every shard."""
         return list((await self._connection().call("db", "shards", repeatable=True)).value)
 
     shards_sync = sync_twin(shards)
@@ -298,13 +299,13 @@ class DbHandle(SyncTwins):
     # backup
 
     async def backup(self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None) -> dict[str, Any]:
-        """Write containers to a file, in the state of one instant.
+        """Write a consistent snapshot of containers to a local file.
 
-        By default all, except for those that belong to files.
+        By default, all containers are included except those of the file system.
 
-        Every transaction is included completely or not at all; writers pause for a moment. Returns figures: path,
-        containers, objects, bytes, shards. Raises :class:`NotFound` for an unknown container and :class:`Unavailable`
-        if a shard cannot be read.
+        Every transaction is included completely or not at all; writers pause for a moment. Returns the statistics path,
+        containers, objects, bytes and shards. Raises :class:`NotFound` for an unknown container and
+        :class:`Unavailable` if a shard cannot be read.
         """
         return await backup.backup(self._connection(), path, containers)
 
@@ -315,10 +316,10 @@ class DbHandle(SyncTwins):
     ) -> dict[str, Any]:
         """Restore all or some containers of a backup.
 
-        They become visible at the end: up to 128 of them together, more in groups of 128.
+        They become visible at the end, atomically in groups of up to 128.
 
         Raises :class:`AlreadyExists` if a container exists, unless ``replace`` is set; then its current content is
-        deleted. After an interruption, repeat the call. Returns figures: path, containers, objects. Raises
+        deleted. After an interruption, repeat the call. Returns the statistics path, containers and objects. Raises
         :class:`Corrupt` for a damaged or truncated file, before anything is changed.
         """
         return await backup.restore(self._connection(), path, containers, replace=replace)

@@ -1,9 +1,9 @@
-"""The rest of a large file is read by the names of its chunks, which the header has that came with its beginning.
+"""Reads a large file directly by the names of its chunks, using the header that came with the first read.
 
-A read by the name of the file looks up its header, with the names of all chunks, and asks the leader of a shard for it.
-That is a third of the work when it is done for every piece. However, only that notices when the file was replaced. So
-some pieces are read so, and always the last one. Each piece is asked of a node that should hold its chunks: another one
-would have to fetch them first.
+A read by path makes the node fetch the file's header, with the names of all chunks, from the leader of a shard. If done
+for every range, this lookup is a third of the work. However, only a read by path detects that the file was replaced, so
+some ranges, and always the last one, are still read by path. Each range is requested from a node that should hold its
+chunks, because any other node would have to fetch them first.
 """
 
 from __future__ import annotations
@@ -15,27 +15,34 @@ from typing import Any, Final, NamedTuple
 from gostore.client.connection import Connection
 
 PIECE_SIZE_BYTES: Final = 2 * 1024 * 1024
-"""Larger: fewer calls; smaller: the copies that are made of each piece stay in the processor's cache."""
+"""The number of bytes of a file to read per request. More needs fewer requests; less fits into the CPU cache."""
 
 LOOKED_UP: Final = 16
-"""One piece in so many is read by the name of the file. More: faster; fewer: a replaced file is noticed sooner."""
+"""Every n-th range of a file is read by path instead of by chunk names, to detect that the file was replaced.
+
+A larger n is faster; a smaller one detects the replacement sooner.
+"""
 
 
 PARTS_MAX: Final = 1024
-"""In one call. Chunks that are much smaller than usual are read by the name of the file."""
+"""The maximum number of chunk slices in one request. A range with more (unusually small) chunks is read by path."""
 
 
 OWNERS_FROM_BYTES: Final = 8 * PIECE_SIZE_BYTES
-"""For less, it takes longer to ask where the chunks are than to fetch them."""
+"""The minimum read size for which the client looks up which nodes hold the chunks.
+
+For a smaller read, the lookup takes longer than fetching the chunks through any node.
+"""
 
 CHUNKS_MAX: Final = 4096
-"""In one question."""
+"""The maximum number of chunks whose owners are looked up in one request."""
 
 
 class Piece(NamedTuple):
-    """``parts``: ``[chunk, its size, from, to]`` each; none if it is to be read by the name of the file.
+    """A byte range of a file that is read with one request.
 
-    ``node``: to be asked before others.
+    ``parts`` lists the chunk slices that make up the range, each as ``[chunk, chunk size, from, to]``. It is empty if
+    the range must be read by path. ``node`` is the node to try first.
     """
 
     start: int
@@ -45,20 +52,20 @@ class Piece(NamedTuple):
 
 
 async def owners_of(connection: Connection, header: Mapping[str, Any], size: int) -> dict[str, list[str]]:
-    """Chunk -> the nodes that should hold it, for a file of which ``size`` bytes are to be read. May be empty."""
+    """Return the nodes that should hold each chunk of a file, or an empty mapping if a read of ``size`` is small."""
     keys = [key for key, _ in header["chunks"]] if size >= OWNERS_FROM_BYTES else []
-    found: dict[str, list[str]] = {}
+    owners: dict[str, list[str]] = {}
     for first in range(0, len(keys), CHUNKS_MAX):
-        some = keys[first : first + CHUNKS_MAX]
-        reply = await connection.call("fs", "owners", some, repeatable=True)
-        found |= zip(some, reply.value, strict=True)
-    return found
+        batch = keys[first : first + CHUNKS_MAX]
+        reply = await connection.call("fs", "owners", batch, repeatable=True)
+        owners |= zip(batch, reply.value, strict=True)
+    return owners
 
 
 def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str, list[str]]) -> Iterator[Piece]:
-    """The bytes from ``start`` to ``end`` of a file. ``owners``: see :func:`owners_of`."""
+    """Split the bytes from ``start`` to ``end`` of a file into ranges. ``owners`` comes from :func:`owners_of`."""
     chunks = iter(header["chunks"])
-    key, length, low = "", 0, 0  # the chunk that the piece before ended in, and where it begins in the file
+    key, length, low = "", 0, 0  # The chunk in which the previous range ended, and its offset in the file.
     for number, first in enumerate(range(start, end, PIECE_SIZE_BYTES), 1):
         last = min(first + PIECE_SIZE_BYTES, end)
         parts: list[list[Any]] = []
@@ -69,15 +76,18 @@ def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str,
                 break
             low += length
             key, length = next(chunks)
-        named = last < end and number % LOOKED_UP and len(parts) <= PARTS_MAX
+        by_chunks = last < end and number % LOOKED_UP and len(parts) <= PARTS_MAX
         nodes = Counter(node for part in parts for node in owners.get(part[0], ()))
         best = [node for node, count in nodes.items() if count == max(nodes.values())]
         node = best[number % len(best)] if best else None
-        yield Piece(first, last - first, parts if named else [], node)
+        yield Piece(first, last - first, parts if by_chunks else [], node)
 
 
 async def read_parts(connection: Connection, piece: Piece, via: str | None) -> bytes | memoryview | None:
-    """None: read them by the name of the file. Raises as :meth:`Connection.call`."""
+    """Read a range by the names of its chunks, or return None if the caller must read it by path.
+
+    Raises the same errors as :meth:`Connection.call`.
+    """
     if not piece.parts:
         return None
     reply = await connection.call("fs", "read_chunks", piece.parts, via=via, first=piece.node, repeatable=True)

@@ -1,4 +1,4 @@
-"""Work on many items with a bounded number under way."""
+"""Runs a coroutine function on many items, with a bound on the number of tasks in flight."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ R = TypeVar("R")
 async def in_order(
     items: Iterable[T], work: Callable[[T], Coroutine[Any, Any, R]], in_flight: int
 ) -> AsyncGenerator[R, None]:
-    """The results of ``work`` in the order of ``items``: while the caller uses one, the next are under way.
+    """Yield the results of ``work`` in the order of ``items``, running up to ``in_flight`` tasks ahead.
 
-    When the caller stops, or one fails, the others are cancelled and awaited.
+    If the caller stops iterating or a task fails, the remaining tasks are cancelled and awaited.
     """
     source = iter(items)
     running: deque[asyncio.Task[R]] = deque()
@@ -35,9 +35,10 @@ async def in_order(
 async def as_done(
     items: Iterable[T], work: Callable[[T], Coroutine[Any, Any, R]], in_flight: int
 ) -> AsyncGenerator[R, None]:
-    """The results of ``work`` in the order in which they come; ``items`` are drawn when there is room.
+    """Yield the results of ``work`` in completion order, with at most ``in_flight`` tasks running.
 
-    When the caller stops, or one fails, the others are cancelled and awaited.
+    ``items`` is consumed lazily. If the caller stops iterating or a task fails, the remaining tasks are cancelled and
+    awaited.
     """
     source = iter(items)
     running: dict[asyncio.Task[R], None] = {}
@@ -56,7 +57,7 @@ async def as_done(
 
 
 async def end_all(running: Collection[asyncio.Task[Any]]) -> None:
-    """Cancel the tasks, and wait until they have ended."""
+    """Cancel the tasks and wait until they have finished."""
     for task in running:
         task.cancel()
     for task in running:

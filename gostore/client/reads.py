@@ -1,4 +1,4 @@
-"""Small files of one directory travel in one answer (``gostore.services.fs.joint_read``)."""
+"""Batched reads: fetches small files of one directory with one request (:mod:`gostore.services.fs.joint_read`)."""
 
 from __future__ import annotations
 
@@ -14,33 +14,39 @@ from gostore.client.writes import Header, stored_path
 T = TypeVar("T")
 
 Known = tuple[Header, bytes] | None
-"""A file that has arrived with others; None: it has to be read alone."""
+"""The header and content of a file from a batched read, or None if the file must be read individually."""
 
 ODD_NAMES: Final = ("", ".", "..")
-"""Such a path is no name in a directory."""
+"""Final path components that do not name a directory entry. Paths that end in one are never batched."""
 
 
 async def read_together(connection: Connection, paths: Sequence[str]) -> list[Known]:
-    """Files of one directory, in one call. Raises as :meth:`Connection.call`."""
+    """Read files of one directory with one request. Return ``(header, content)`` or None for each path.
+
+    None means that the file must be read individually. Raises the same errors as :meth:`Connection.call`.
+    """
     if len(paths) < 2:
         return [None] * len(paths)
     folder = stored_path(paths[0]).rpartition("/")[0] or "/"
     wanted = [stored_path(path).rpartition("/")[2] for path in paths]
     reply = await connection.call("fs", "read_together", folder, wanted, repeatable=True)
-    found: list[Known] = []
+    results: list[Known] = []
     offset = 0
     for header in reply.value:
         if header is None:
-            found.append(None)
+            results.append(None)
             continue
         end = offset + header["size"]
-        found.append((header, bytes(reply.data[offset:end])))
+        results.append((header, bytes(reply.data[offset:end])))
         offset = end
-    return found
+    return results
 
 
 def folder_of(path: Any) -> tuple[str, int] | None:
-    """For :func:`groups`, where the size is not known; None for what is read alone."""
+    """Return the batching key of a path for :func:`groups`, ``(directory, 0)``, or None if it cannot be batched.
+
+    The size is given as 0 because it is not known before the read.
+    """
     if not isinstance(path, str):
         return None
     folder, _, name = path.rpartition("/")
@@ -54,17 +60,20 @@ async def read_each(
     use: Callable[[T, Known], Coroutine[Any, Any, None]],
     in_flight: int,
 ) -> None:
-    """Call ``use`` with each item and its file, if that has arrived with others. ``file``: the path and size of one."""
+    """Read the items' files in batches, and call ``use`` with each item and its prefetched file.
 
-    def place(item: T) -> tuple[str, int]:
+    ``use`` gets None for a file that it must read itself. ``file`` returns the path and size of an item's file.
+    """
+
+    def folder_and_size(item: T) -> tuple[str, int]:
         path, size = file(item)
         return path.rpartition("/")[0], size
 
     async def work(group: list[T]) -> None:
-        found = await read_together(connection(), [file(item)[0] for item in group])
-        for item, known in zip(group, found, strict=True):
-            await use(item, known)
+        results = await read_together(connection(), [file(item)[0] for item in group])
+        for item, prefetched in zip(group, results, strict=True):
+            await use(item, prefetched)
 
-    async with aclosing(as_done(groups(items, place), work, in_flight)) as done:
+    async with aclosing(as_done(groups(items, folder_and_size), work, in_flight)) as done:
         async for _ in done:
             pass

@@ -1,4 +1,4 @@
-"""The client's end of event feeds: nodes deliver batches of their events here."""
+"""The client's side of event subscriptions: a service to which nodes push batches of their events."""
 
 from __future__ import annotations
 
@@ -8,11 +8,16 @@ from typing import Any
 from gostore.comm import Call, remote, service
 
 Deliver = Callable[[str, str, int, int, int, int, list[Any]], None]
-"""(subscription, node, incarnation, after, upto, sampled, events): see ``gostore.trace.journal``."""
+"""A callback for a batch of events: ``(subscription, node, incarnation, after, upto, sampled, events)``.
+
+:mod:`gostore.trace.journal` explains the arguments.
+"""
 
 
 @service("journal")
 class JournalReceiver:
+    """The RPC service that receives batches of events from nodes and passes them to a callback."""
+
     def __init__(self, deliver: Deliver) -> None:
         self._deliver = deliver
 
@@ -28,5 +33,5 @@ class JournalReceiver:
         sampled: int,
         events: list[Any],
     ) -> None:
-        """Take a batch; the answer acknowledges it."""
+        """Receive a batch of events. The reply acknowledges the batch to the node."""
         self._deliver(subscription, node, incarnation, after, upto, sampled, events)

@@ -1,9 +1,9 @@
-"""The record of a cluster in its directory: what is needed to start it again, or to connect to it.
+"""Reads and writes ``cluster.json``, the file with everything needed to restart a cluster or connect to it.
 
-``<path>/cluster.json``, mode 0600, because it holds the secret:
-``{"version", "cluster", "secret", "shards", "born", "settings", "nodes": {name: {"host", "ports", "settings"}}}``;
-``born``: all nodes were ready once. Also ``place`` and ``foreign``, by which a copy is recognised (see
-``gostore.launch.copies``); a record without them is of an earlier release.
+The file is in the cluster's directory and has mode 0600, because it holds the secret. Its content is ``{"version",
+"cluster", "secret", "shards", "born", "settings", "nodes": {name: {"host", "ports",
+"settings"}}}``. ``born`` is true once all nodes have been ready. The fields ``place`` and ``foreign`` serve to detect a
+copied directory (see :mod:`gostore.launch.copies`); files of earlier releases lack them.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ RECORD_VERSION = 1
 
 
 def read_record(root: Path) -> dict[str, Any] | None:
-    """The record in a directory, None when there is none. Raises :class:`ConfigError` for one that cannot be used."""
+    """Return the content of ``cluster.json`` in ``root``, or None if there is no such file.
+
+    Raises :class:`ConfigError` if the file is unreadable, damaged or of another version.
+    """
     file = root / RECORD
     try:
         record = json.loads(file.read_text(encoding="utf-8"))
@@ -31,14 +34,14 @@ def read_record(root: Path) -> dict[str, Any] | None:
         raise ConfigError(f"{file}: cannot be read: {error.strerror}") from None
     except ValueError as error:
         raise ConfigError(f"{file}: is damaged: {error}") from None
-    found = record.get("version") if isinstance(record, dict) else None
-    if found != RECORD_VERSION:
-        raise ConfigError(f"{file}: has version {found!r}; this program reads version {RECORD_VERSION}")
+    version = record.get("version") if isinstance(record, dict) else None
+    if version != RECORD_VERSION:
+        raise ConfigError(f"{file}: has version {version!r}; this program reads version {RECORD_VERSION}")
     return dict(record)
 
 
 def write_record(root: Path, record: dict[str, Any], *, durable: bool) -> None:
-    """Replace the record as a whole; ``durable``: it survives a power cut."""
+    """Replace ``cluster.json`` atomically. With ``durable``, sync it so that it survives a power failure."""
     draft = root / f"{RECORD}.new"
     descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as file:

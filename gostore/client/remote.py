@@ -1,4 +1,4 @@
-"""A connection to a cluster that runs elsewhere, with its files, objects and nodes."""
+"""A client for a cluster that is already running, with handles for its files, objects and nodes."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ STATUS_TIMEOUT_S = 2.0
 
 
 class AdminHandle(SyncTwins):
-    """Administration of single nodes: ``client.admin``."""
+    """A client handle for inspecting, stopping and removing nodes: ``client.admin``."""
 
     def __init__(self, runner: Runner, connection: Callable[[], Connection]) -> None:
         self._runner = runner
         self._connection = connection
 
     async def members(self) -> dict[str, dict[str, Any]]:
-        """All members as one node sees them: name -> state, address, rest_port, incarnation."""
+        """Return all members as one node sees them: name -> state, address, rest_port, incarnation."""
         connection = self._connection()
         status = (await connection.call("admin", "status", repeatable=True)).value
         connection.learn(status)
@@ -39,30 +39,30 @@ class AdminHandle(SyncTwins):
     members_sync = sync_twin(members)
 
     async def status(self, node: str) -> dict[str, Any]:
-        """Status reported by a node."""
+        """Return the status report of a node."""
         return dict((await self._connection().call_node(node, "admin", "status")).value)
 
     status_sync = sync_twin(status)
 
     async def statuses(self, timeout_s: float = STATUS_TIMEOUT_S) -> tuple[dict[str, dict[str, Any]], list[str]]:
-        """The status of each member that answers in time, by name, and the names of the others."""
+        """Query all members. Return the statuses by name, and the names of those that did not reply in time."""
         connection = self._connection()
         names = list(connection.members)
-        asked = (connection.endpoint.call(name, "admin", "status", timeout_s=timeout_s) for name in names)
-        answers = dict(zip(names, await asyncio.gather(*asked, return_exceptions=True), strict=True))
-        found = {name: dict(answer.value) for name, answer in answers.items() if isinstance(answer, Reply)}
-        return found, [name for name in names if name not in found]
+        calls = (connection.endpoint.call(name, "admin", "status", timeout_s=timeout_s) for name in names)
+        answers = dict(zip(names, await asyncio.gather(*calls, return_exceptions=True), strict=True))
+        statuses = {name: dict(answer.value) for name, answer in answers.items() if isinstance(answer, Reply)}
+        return statuses, [name for name in names if name not in statuses]
 
     statuses_sync = sync_twin(statuses)
 
     async def statistics(self, node: str) -> dict[str, Any]:
-        """Figures since the start of a node, grouped by part."""
+        """Return a node's metrics since its start, grouped by component."""
         return dict((await self._connection().call_node(node, "admin", "statistics")).value)
 
     statistics_sync = sync_twin(statistics)
 
     async def remove(self, node: str) -> None:
-        """Remove a node permanently: its data move to the other nodes, it ends, and its name can be reused.
+        """Remove a node permanently: its data move to the other nodes, it exits, and its name can be reused.
 
         Raises the errors of :func:`gostore.client.retire.retire`.
         """
@@ -71,7 +71,7 @@ class AdminHandle(SyncTwins):
     remove_sync = sync_twin(remove)
 
     async def stop(self, node: str) -> None:
-        """Shut a node down properly."""
+        """Shut a node down gracefully."""
         await self._connection().call_node(node, "admin", "stop")
 
     stop_sync = sync_twin(stop)
@@ -99,9 +99,9 @@ class StoreClient(SyncTwins):
         return self._open
 
     async def open(self) -> Self:
-        """Connect and learn who the members are.
+        """Connect to the cluster and fetch its list of members.
 
-        Raises :class:`Unreachable` or :class:`Timeout` if no node answers, and :class:`Unauthorized` if the secret, the
+        Raises :class:`Unreachable` or :class:`Timeout` if no node replies, and :class:`Unauthorized` if the secret, the
         name of the cluster or the port is wrong.
         """
         if self._open is None:
@@ -126,7 +126,7 @@ class StoreClient(SyncTwins):
         root = Path(target.at) if target.members else None
         addresses = [*target.seeds, *target.members.values()]
         try:
-            # Its nodes may run on other machines; or it is being started just now.
+            # Without a local lock, the nodes may still run on other machines, or the cluster may be starting.
             if root is not None and not may_run(root) and not await any_listens(addresses) and not may_run(root):
                 raise Unreachable(not_running(root))
             await connection.refresh(CONNECT_TIMEOUT_S)

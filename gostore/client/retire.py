@@ -1,4 +1,4 @@
-"""Retiring a node of any cluster: ask until it is gone."""
+"""Decommissions a node: repeats the removal request until the node has left the cluster."""
 
 from __future__ import annotations
 
@@ -9,20 +9,21 @@ from gostore.client.connection import Connection
 from gostore.core.errors import Timeout, Unavailable
 
 LOOK_S: Final = 0.2
-"""Between two questions whether the node is gone."""
+"""The interval at which to poll whether a node that is being removed has left, in seconds."""
 
 RETIRE_TIMEOUT_S: Final = 120.0
 
 
 async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TIMEOUT_S) -> None:
-    """Return when ``name`` has left the cluster for good.
+    """Remove the node ``name`` from the cluster permanently, and wait until it has left.
 
-    Raises :class:`~gostore.core.errors.NotFound`, ``BadRequest`` for the last node, and :class:`Timeout` when it has
-    not given away all that it holds: it goes on with that, and one may ask again.
+    Raises :class:`~gostore.core.errors.NotFound` for an unknown node and ``BadRequest`` for the last one. Raises
+    :class:`Timeout` if the node has not handed over all its data in time; the handover continues, and the call can be
+    repeated.
     """
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + timeout_s
-    why = "it still gives away what it holds; if other nodes are offline, start them or remove them first"
+    why = "it is still handing over its data; if other nodes are offline, start them or remove them first"
     while loop.time() < deadline_s:
         try:
             left_s = max(LOOK_S, deadline_s - loop.time())

@@ -1,7 +1,7 @@
-"""Reading one content in several calls, while others write the file.
+"""Keeps a read that spans several requests consistent while other clients write the file.
 
-Of a file that has grown, the beginning is still there. The header of a content names its chunks by their checksums, so
-the newest version can be asked for them, and what it gives shows whether it is the same.
+A file that has only been appended to still contains its old content. The old header names each chunk by its checksum,
+so the client can read the same ranges from the newest version and verify that they are unchanged.
 """
 
 from __future__ import annotations
@@ -14,8 +14,11 @@ from gostore.core.errors import Conflict
 
 
 def check_same(path: str, known: Mapping[str, Any], now: Mapping[str, Any]) -> None:
-    """Versions are counted from 1 again when a file is replaced by another, and its ETag changes with its attributes:
-    only the content tells. Raises :class:`Conflict`."""
+    """Raise :class:`Conflict` unless the headers ``known`` and ``now`` describe the same content.
+
+    The checksums are compared, because version numbers restart at 1 when a file is replaced by another, and the ETag
+    also changes with the attributes.
+    """
     if (known["size"], known["chunks"] or known["checksum"]) != (now["size"], now["chunks"] or now["checksum"]):
         raise _replaced(path)
 
@@ -23,9 +26,10 @@ def check_same(path: str, known: Mapping[str, Any], now: Mapping[str, Any]) -> N
 async def read_verified(
     path: str, known: Mapping[str, Any], offset: int, size: int, read: Callable[[int, int], Awaitable[bytes]]
 ) -> bytes:
-    """Bytes of the content that has the header ``known``, out of the newest version.
+    """Read a range from the newest version of a file, and verify it against the checksums of the header ``known``.
 
-    ``read(offset, size)``: of that; at most one chunk at a time. Raises :class:`Conflict` if it has others there.
+    ``read(offset, size)`` reads from the newest version, and is called for one chunk at a time. Raises
+    :class:`Conflict` if the content differs.
     """
     pieces = []
     low, end = 0, offset + size

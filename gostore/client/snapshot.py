@@ -1,4 +1,7 @@
-"""The cluster at a glance, as plain JSON values: what the views read. The schema is in ``gostore.viz.graph``."""
+"""Builds the status snapshot of a cluster: the JSON document that the views render.
+
+:mod:`gostore.viz.graph` documents the schema.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ SCHEMA_VERSION = 2
 
 @dataclass(slots=True)
 class NodeFacts:
-    """What is known of one node: by the testbed, and from its latest status (``stale`` when it did not answer)."""
+    """The input for one node of a status snapshot: the testbed's data on its process, and its latest status report.
+
+    ``stale`` is true if the node did not reply to the latest query.
+    """
 
     name: str
     alive: bool
@@ -39,13 +45,13 @@ def snapshot(
     groups: Sequence[Mapping[str, Any]],
     replication: str | None,
 ) -> dict[str, Any]:
-    """Assemble the snapshot. ``facts`` are in launch order."""
+    """Assemble the status snapshot of a cluster. ``facts`` has an entry for each node, in launch order."""
     known = {fact.name: fact.status for fact in facts if fact.status}
     answered = {fact.name: fact.status for fact in facts if fact.status and not fact.stale}
     fresh = list(answered.values())
-    # If no node answers, the last known statuses count.
-    speaker = newest(answered or known)
-    about: Mapping[str, Any] = known[speaker] if speaker is not None else {}
+    # If no node replies, use the last known statuses.
+    newest_node = newest(answered or known)
+    about: Mapping[str, Any] = known[newest_node] if newest_node is not None else {}
     repairs = [status["repair"] for status in fresh]
     return {
         "version": SCHEMA_VERSION,
@@ -74,7 +80,7 @@ def snapshot(
 
 
 def overload(statuses: Iterable[Mapping[str, Any]]) -> str | None:
-    """In a sentence: which nodes get the processor or the disk too late, and what to do; None: all is well."""
+    """Return a warning, with advice, about the nodes that lag for lack of CPU or disk time, or None if none does."""
     late = {status["name"]: status["pace"] for status in statuses if status.get("pace", {}).get("overloaded")}
     if not late:
         return None

@@ -1,6 +1,7 @@
-"""What is written to a file: bytes, text, a local file, or an open one, taken in pieces.
+"""The sources of an upload: opens bytes, text, a local path or an open file, and reads it in blocks.
 
-A pipe may have nothing for minutes. Meanwhile the loop goes on, and the caller can tell a node that it is still there.
+A pipe may have no data for minutes. Waiting for it does not block the event loop, so the caller can keep its upload
+alive.
 """
 
 from __future__ import annotations
@@ -16,23 +17,32 @@ from typing import Any, BinaryIO, Final
 from gostore.core.errors import BadRequest
 
 PIECE_SIZE_BYTES: Final = 1024 * 1024
-"""Content up to this travels in one call, more in pieces of it. Larger: fewer round trips; smaller: less memory."""
+"""The maximum payload of one upload request. Larger content is streamed in blocks of this size.
+
+A larger size needs fewer round trips; a smaller one needs less memory.
+"""
 
 IDLE_S: Final = 5.0
-"""While a source is silent, its upload is renewed this often. A node aborts one after ``fs.intent_lease_s``."""
+"""The interval, in seconds, at which an upload is kept alive while its source has no data.
+
+A node aborts an upload that has been idle for ``fs.intent_lease_s``.
+"""
 
 BUSY_S: Final = 0.001
-"""A busy pipe is filled again within this. To wait so long costs less than a round of the loop."""
+"""How long to block on an empty pipe before waiting through the event loop, in seconds.
+
+A busy pipe refills within this time, and blocking so briefly is cheaper than an iteration of the loop.
+"""
 
 PIPE_SIZE_BYTES: Final = 64 * 1024
-"""What one read of a pipe gives at most, as a rule."""
+"""The usual capacity of a pipe, and so the maximum size of one read from it."""
 
 Content = bytes | bytearray | memoryview | str | os.PathLike[str] | BinaryIO
-"""Bytes; text, which becomes UTF-8; the path of a local file; or an open binary file."""
+"""The content of a write: bytes, text (stored as UTF-8), the path of a local file, or an open binary file."""
 
 
 def open_source(content: Content) -> BinaryIO:
-    """Raises :class:`BadRequest` for what is no content, or cannot be read."""
+    """Return the content as an open binary file. Raises :class:`BadRequest` for a wrong type or an unreadable path."""
     if isinstance(content, str):
         return io.BytesIO(content.encode())
     if isinstance(content, (bytes, bytearray, memoryview)):
@@ -50,9 +60,10 @@ def open_source(content: Content) -> BinaryIO:
 async def read_piece(
     source: BinaryIO, size: int = PIECE_SIZE_BYTES, idle: Callable[[], Awaitable[object]] | None = None
 ) -> bytes:
-    """The next ``size`` bytes, fewer only at the end. Raises :class:`BadRequest` for what is no binary file.
+    """Read the next ``size`` bytes, or fewer at the end of the source.
 
-    ``idle``: awaited every :data:`IDLE_S` while a pipe or terminal has nothing.
+    ``idle`` is awaited every :data:`IDLE_S` while a pipe or terminal has no data. Raises :class:`BadRequest` if the
+    source is a text file, or a non-blocking file that has no data.
     """
     with _selector(source) as pipe:
         return await _read(source, size, pipe, idle)
@@ -79,16 +90,17 @@ async def _read(
         pieces.append(piece)
         missing -= len(piece)
         if pipe is None and isinstance(source, io.BufferedIOBase):
-            break  # it gives less only at its end
+            break  # A buffered file returns fewer bytes only at its end.
     return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
 
 @contextmanager
 def _selector(source: BinaryIO) -> Iterator[selectors.BaseSelector | None]:
-    """Of a pipe or terminal: when it is readable, one read gives something, also if it is non-blocking.
+    """Yield a selector that tells when ``source`` is readable if it is a pipe or terminal, otherwise None.
 
-    What Python has buffered of it comes with what is read next. Nothing is known of files that decode or decrypt:
-    theirs may be silent while they still have data.
+    Once the selector reports it readable, one read returns data, even in non-blocking mode. Data that Python has
+    already buffered is returned with that read. Wrappers that decode or decrypt get no selector, because their
+    descriptor may be idle while they still hold data.
     """
     raw = source.raw if isinstance(source, io.BufferedReader) else source
     if not isinstance(raw, io.FileIO) or raw.seekable():
@@ -97,26 +109,26 @@ def _selector(source: BinaryIO) -> Iterator[selectors.BaseSelector | None]:
     with selectors.DefaultSelector() as selector:
         try:
             selector.register(raw.fileno(), selectors.EVENT_READ)
-        except PermissionError:  # a device that is always ready
+        except PermissionError:  # The device cannot be polled and is always ready.
             yield None
         else:
             yield selector
 
 
 async def _readable(pipe: selectors.BaseSelector) -> bool:
-    """Whether there is something to read, or the end, within :data:`IDLE_S`."""
+    """Wait up to :data:`IDLE_S` for data or end of file on the pipe, and return whether either arrived."""
     if pipe.select(BUSY_S):
         return True
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()
-    # Not for the pipe itself: uvloop would make that non-blocking, also for all other processes that have it.
+    # Watch the selector instead of the pipe: uvloop would make the pipe non-blocking for all processes that share it.
     selector: Any = pipe
     try:
         loop.add_reader(selector.fileno(), ready.set)
-    except NotImplementedError:  # a simulated loop has no real files to watch
+    except NotImplementedError:  # A simulated loop cannot watch real files.
         return True
     try:
-        async with asyncio.timeout(IDLE_S):  # `wait_for` forgets a cancellation that comes together with the data
+        async with asyncio.timeout(IDLE_S):  # `wait_for` would lose a cancellation that coincides with the data.
             await ready.wait()
     except TimeoutError:
         return False

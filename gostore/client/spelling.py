@@ -1,7 +1,7 @@
-"""Names that a local disk cannot have beside each other, or not at all.
+"""Detects file names that collide on a local disk, or that the disk does not allow.
 
-To disks of Windows and macOS, and to most USB sticks, ``README`` and ``readme`` are one file. The disk itself is asked,
-with empty files in a directory that is removed at once, and only where names look as if it could matter.
+On the file systems of Windows and macOS, and on most USB sticks, ``README`` and ``readme`` are the same file. The disk
+itself is probed, by creating empty files in a temporary directory, but only for names that could be affected.
 """
 
 from __future__ import annotations
@@ -19,66 +19,68 @@ from gostore.client.local import Entry, draft_name
 from gostore.core import names
 
 SAME: Final = "another name in its directory is the same on this disk"
-NONE: Final = "this disk has no such names"
+NONE: Final = "this disk does not allow such a name"
 
 _ODD: Final = re.compile(r'[\x00-\x1f<>:"\\|?*]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)', re.IGNORECASE)
-"""What Windows refuses."""
+"""Matches the file names that Windows does not allow."""
 
 
 def refused(folder: bytes, paths: Iterable[str]) -> dict[str, str]:
-    """Of relative paths in the cluster, those that the disk of ``folder`` cannot have beside earlier ones, with why.
+    """Return the paths that the disk of ``folder`` cannot store, each with the reason.
 
-    What is below such a path is not looked at. Where nothing can be written, no path is refused.
+    ``paths`` are relative paths in the cluster. A path is rejected if its name is not allowed or collides with an
+    earlier one. Entries below a rejected path are not reported. If the disk is not writable, no path is rejected.
     """
     alike: dict[tuple[str, str], list[str]] = {}
     for path in paths:
         alike.setdefault(without_case(path), []).append(path)
-    doubtful = [some for some in alike.values() if len(some) > 1 or _ODD.search(some[0].rpartition("/")[2])]
-    found: dict[str, str] = {}
-    if doubtful:
-        with suppress(OSError), _trial(_existing(folder)) as trial:
-            for number, some in enumerate(doubtful):
-                beside = os.path.join(trial, b"%d" % number)
-                os.mkdir(beside)
-                for path in some:
-                    if why := _try(os.path.join(beside, names.to_local(path.rpartition("/")[2]))):
-                        found[path] = why
-    return found
+    suspects = [group for group in alike.values() if len(group) > 1 or _ODD.search(group[0].rpartition("/")[2])]
+    rejected: dict[str, str] = {}
+    if suspects:
+        with suppress(OSError), _probe_directory(_nearest_directory(folder)) as trial:
+            for number, group in enumerate(suspects):
+                probe_folder = os.path.join(trial, b"%d" % number)
+                os.mkdir(probe_folder)
+                for path in group:
+                    if why := _probe_name(os.path.join(probe_folder, names.to_local(path.rpartition("/")[2]))):
+                        rejected[path] = why
+    return rejected
 
 
 def as_stored(here: Iterable[Entry], there: Iterable[str]) -> dict[str, Entry]:
-    """Local files by their paths in the cluster, each directory before what is in it.
+    """Map local entries to their paths in the cluster, with each directory before its content.
 
-    On a disk that takes ``README`` and ``readme`` for one, and may list either, the spelling in the cluster stays.
+    A case-insensitive disk treats ``README`` and ``readme`` as one file and may list either name. The spelling that the
+    cluster already has is then kept.
     """
-    known = dict.fromkeys(there)
+    stored = dict.fromkeys(there)
     listed = {entry.path: entry for entry in here}
-    if listed.keys() <= known.keys():
+    if listed.keys() <= stored.keys():
         return listed
-    found: dict[str, Entry] = {}
+    by_path: dict[str, Entry] = {}
     folders = {"": ""}
-    alike = {without_case(path): path for path in reversed(known)}
+    alike = {without_case(path): path for path in reversed(stored)}
     for entry in listed.values():
         parent, slash, name = entry.path.rpartition("/")
         path = f"{folders[parent]}{slash}{name}"
-        if path not in known and (other := alike.get(without_case(path))):
+        if path not in stored and (other := alike.get(without_case(path))):
             spelled = other.rpartition("/")[2]
-            if f"{parent}{slash}{spelled}" not in listed and _is(entry, spelled):
+            if f"{parent}{slash}{spelled}" not in listed and _is_same_file(entry, spelled):
                 path = other
         if entry.kind == "dir":
             folders[entry.path] = path
-        found[path] = entry if path == entry.path else entry._replace(path=path)
-    return found
+        by_path[path] = entry if path == entry.path else entry._replace(path=path)
+    return by_path
 
 
 def without_case(path: str) -> tuple[str, str]:
-    """Its directory, and its name without what some disks do not distinguish."""
+    """Return a path's directory and its name in a case-folded, Unicode-normalized form, for detecting collisions."""
     parent, _, name = path.rpartition("/")
     return parent, unicodedata.normalize("NFC", name).casefold()
 
 
-def _is(entry: Entry, name: str) -> bool:
-    """Whether the disk finds it under this name, too."""
+def _is_same_file(entry: Entry, name: str) -> bool:
+    """Return whether ``name`` in the entry's directory refers to the same local file as the entry."""
     try:
         other = os.lstat(os.path.join(os.path.dirname(entry.local), names.to_local(name)))
     except OSError:
@@ -87,17 +89,17 @@ def _is(entry: Entry, name: str) -> bool:
 
 
 @contextmanager
-def _trial(folder: bytes) -> Iterator[bytes]:
-    """An empty directory. Raises ``OSError``."""
-    made = draft_name(folder)
-    os.mkdir(made)
+def _probe_directory(folder: bytes) -> Iterator[bytes]:
+    """Yield a temporary empty directory in ``folder``, and delete it afterwards. Raises ``OSError``."""
+    directory = draft_name(folder)
+    os.mkdir(directory)
     try:
-        yield made
+        yield directory
     finally:
-        shutil.rmtree(made, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-def _try(file: bytes) -> str:
+def _probe_name(file: bytes) -> str:
     try:
         with open(file, "xb"):
             return ""
@@ -107,7 +109,7 @@ def _try(file: bytes) -> str:
         return NONE
 
 
-def _existing(folder: bytes) -> bytes:
-    """The directory that is to hold it, if it is not there yet."""
-    place = Path(os.fsdecode(os.path.abspath(folder)))
-    return os.fsencode(next(path for path in (place, *place.parents) if path.is_dir()))
+def _nearest_directory(folder: bytes) -> bytes:
+    """Return ``folder`` if it exists, otherwise its nearest existing ancestor."""
+    absolute = Path(os.fsdecode(os.path.abspath(folder)))
+    return os.fsencode(next(path for path in (absolute, *absolute.parents) if path.is_dir()))

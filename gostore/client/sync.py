@@ -1,10 +1,11 @@
-"""Making one directory like another, local and in the cluster, by copying only what differs.
+"""One-way synchronization between a local directory and a directory in the cluster, copying only what differs.
 
-A file is taken for the same when its size and the time of its last change are, and its source has not been touched
-since the copy was written: programs that unpack or copy files give a new content an old time. Otherwise its checksum
-counts, which the cluster knows and for which the local file is read.
+A file counts as unchanged if its size and modification time match and the source has not been touched since the copy
+was written. The second test is needed because programs that unpack or copy files give new content an old modification
+time. Otherwise the local file is read, and its checksum is compared with the one that the cluster stores.
 
-Nothing is deleted because it could not be read: a directory that is closed, or on a failing disk, is not an empty one.
+Nothing is deleted because its counterpart could not be read: a directory without read permission, or on a failing disk,
+is not treated as empty.
 """
 
 from __future__ import annotations
@@ -43,9 +44,10 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Plan:
-    """What is to be done, as relative paths: what goes first, then directories, then what is copied.
+    """The steps of a synchronization, as relative paths: delete ``drop``, create ``folders``, then copy ``copy``.
 
-    ``blocked``: something of another kind is in the way, and may not be deleted or could not be read.
+    ``blocked``: paths at which the target has an entry of another kind that cannot be replaced, because deleting is not
+    allowed or something could not be read. ``same``: the number of unchanged files.
     """
 
     drop: dict[str, None] = field(default_factory=dict)
@@ -59,51 +61,58 @@ class Plan:
 
 
 async def tree_of(fs: FsHandle, path: str) -> dict[str, Listed]:
-    """Everything below a directory of the cluster, by relative path, each directory before what is in it.
+    """Return all entries below a directory of the cluster by relative path, each directory before its content.
 
-    Raises :class:`NotFound` and :class:`NotADirectory` for ``path`` itself; what vanishes below it is not there.
+    Raises :class:`NotFound` and :class:`NotADirectory` for ``path`` itself. Entries that are deleted during the listing
+    are omitted.
     """
-    found: dict[str, Listed] = {}
+    tree: dict[str, Listed] = {}
     stack = [""]
     top = names.from_text(path)
     listed = await list_tree(fs, top)
     while stack:
         folder = stack.pop()
         entries = listed.get(f"{top.rstrip('/')}/{folder}".rstrip("/") if folder else top)
-        if entries is None:  # it was removed meanwhile
-            del found[folder.rstrip("/")]
+        if entries is None:  # The directory was removed during the listing.
+            del tree[folder.rstrip("/")]
             continue
         for entry in entries:
             relative = f"{folder}{entry.name}"
-            found[relative] = entry
+            tree[relative] = entry
             if entry.kind == "dir":
                 stack.append(f"{relative}/")
-    return found
+    return tree
 
 
 def _checksum(local: Entry) -> bytes:
     with open(local.local, "rb", buffering=0) as opened:
         if local.status.st_size <= SMALL_SIZE_BYTES:
-            return hashlib.sha256(opened.read()).digest()  # in half the time
+            return hashlib.sha256(opened.read()).digest()  # Twice as fast for a small file.
         return hashlib.file_digest(opened, "sha256").digest()
 
 
 CLOCKS_APART_S: Final = 60
-"""How far the clock of this computer may be from the cluster's: what was touched so shortly before is read again."""
+"""The tolerated clock skew between this machine and the cluster, in seconds.
+
+A file whose source changed less than this before the copy was written is compared by checksum.
+"""
 
 
 SCANNED_AT_ONCE: Final = 200
-"""Local files that are looked at before an answer of a node has its turn."""
+"""The number of local entries to scan before yielding to the event loop, so that replies from nodes are processed."""
 
 
-def _touched(local: Entry, entry: Listed, *, upload: bool) -> bool:
-    """Whether the source may have a new content with its old time. The system notes each change of a local file."""
-    apart_s = local.status.st_ctime - entry.mtime_ms / 1000
-    return (apart_s if upload else -apart_s) > -CLOCKS_APART_S
+def _may_have_changed(local: Entry, entry: Listed, *, upload: bool) -> bool:
+    """Return whether the source may have changed since the copy was written, despite an equal modification time.
+
+    This compares the local ``ctime``, which programs cannot set, with the time of the write in the cluster.
+    """
+    difference_s = local.status.st_ctime - entry.mtime_ms / 1000
+    return (difference_s if upload else -difference_s) > -CLOCKS_APART_S
 
 
 def _same(local: Entry, entry: Listed, *, upload: bool) -> bool:
-    """Of two of the same kind, whether nothing need be copied."""
+    """Return whether a local entry and a cluster entry of the same kind are equal, so that no copy is needed."""
     status = local.status
     mode = status.st_mode & 0o777
     if local.kind == "dir":
@@ -115,10 +124,10 @@ def _same(local: Entry, entry: Listed, *, upload: bool) -> bool:
             return hashlib.sha256(os.readlink(local.local)).digest() == entry.checksum
         if entry.mode not in (None, mode):
             return False
-        if status.st_mtime_ns == entry.modified_ns and not _touched(local, entry, upload=upload):
+        if status.st_mtime_ns == entry.modified_ns and not _may_have_changed(local, entry, upload=upload):
             return True
         return _checksum(local) == entry.checksum
-    except OSError:  # copying it will tell
+    except OSError:  # The attempt to copy it will report the error.
         return False
 
 
@@ -140,47 +149,57 @@ def plan(
     delete: bool,
     unread: Iterable[str] = (),
 ) -> Plan:
-    """``here``: local; ``there``: in the cluster; ``upload``: make the cluster like the local directory.
+    """Compare the local tree ``here`` with the cluster's tree ``there``, and return the steps that synchronize them.
 
-    ``unread``: local paths of which it is not known what is there or below. Nothing at or below them is deleted, nor a
-    local directory that has one of them in it.
+    ``upload``: change the cluster instead of the local directory. ``unread``: local paths whose content is unknown.
+    Nothing at or below them is deleted, nor is a local directory that contains one of them.
     """
-    made = Plan()
+    steps = Plan()
     source: Mapping[str, Entry | Listed] = here if upload else there
     target: Mapping[str, Entry | Listed] = there if upload else here
-    closed = dict.fromkeys(unread)
-    above = {path[:end]: None for path in closed for end, character in enumerate(path) if character == "/"}
+    unreadable = dict.fromkeys(unread)
+    ancestors = {path[:end]: None for path in unreadable for end, character in enumerate(path) if character == "/"}
 
     def known_whole(path: str) -> bool:
-        """Whether all that would go with what is at this path has been read."""
-        return not ("" in closed or path in closed or _below(path, closed) or (path in above and not upload))
+        """Return whether everything that deleting this path would remove has been read."""
+        return not (
+            "" in unreadable or path in unreadable or _below(path, unreadable) or (path in ancestors and not upload)
+        )
 
     for path, entry in source.items():
-        kind, known = entry.kind, target.get(path)
-        if _below(path, made.blocked):
+        kind, existing = entry.kind, target.get(path)
+        if _below(path, steps.blocked):
             continue
-        if known is not None and known.kind != kind:
+        if existing is not None and existing.kind != kind:
             if not (delete and known_whole(path) and (not upload or _readable(here[path]))):
-                made.blocked[path] = None
+                steps.blocked[path] = None
                 continue
-            made.drop[path] = None
-        elif known is not None and _same(here[path], there[path], upload=upload):
-            made.same += kind != "dir"
+            steps.drop[path] = None
+        elif existing is not None and _same(here[path], there[path], upload=upload):
+            steps.same += kind != "dir"
             continue
-        (made.folders if kind == "dir" else made.copy).append(path)
+        (steps.folders if kind == "dir" else steps.copy).append(path)
     for path in target if delete else ():
-        if path not in source and not _below(path, made.drop) and not _below(path, made.blocked) and known_whole(path):
-            made.drop[path] = None
-    return made
+        if (
+            path not in source
+            and not _below(path, steps.drop)
+            and not _below(path, steps.blocked)
+            and known_whole(path)
+        ):
+            steps.drop[path] = None
+    return steps
 
 
 def _below(path: str, some: Mapping[str, None]) -> bool:
-    """Whether a directory that it is in is among them."""
+    """Return whether one of the path's ancestor directories is in ``some``."""
     return bool(some) and any(path[:end] in some for end, character in enumerate(path) if character == "/")
 
 
-def _hidden(source: bytes, here: Mapping[str, Entry], there: Iterable[str]) -> dict[str, str]:
-    """What may be missing here only because this disk cannot have it, or not beside another name; with why."""
+def _unstorable(source: bytes, here: Mapping[str, Entry], there: Iterable[str]) -> dict[str, str]:
+    """Return the cluster paths that may be missing locally only because the disk cannot store their names.
+
+    Each path maps to the reason: the name is not allowed, or it collides with another.
+    """
     missing = [relative for relative in there if relative not in here]
     if not missing:
         return {}
@@ -190,40 +209,40 @@ def _hidden(source: bytes, here: Mapping[str, Entry], there: Iterable[str]) -> d
 
 
 async def _scanned(source: Local, skipped: Skipped) -> list[Entry]:
-    """What is in a local directory, while the nodes list theirs."""
-    found = []
+    """Scan a local directory tree, yielding to the event loop regularly so that the cluster's listing proceeds."""
+    entries = []
     for entry in scan(source, skipped):
-        found.append(entry)
-        if len(found) % SCANNED_AT_ONCE == 0:
+        entries.append(entry)
+        if len(entries) % SCANNED_AT_ONCE == 0:
             await asyncio.sleep(0)
-    return found
+    return entries
 
 
 async def upload(
     fs: FsHandle, source: Local, path: str, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
-    """See :meth:`FsHandle.sync_up`."""
+    """Make a directory in the cluster equal to a local directory. See :meth:`FsHandle.sync_up`."""
     if not os.path.isdir(source):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory")
     skipped = Skipped(log.warning)
     listing = asyncio.ensure_future(tree_of(fs, path))
     try:
-        found = await _scanned(source, skipped)
+        scanned = await _scanned(source, skipped)
         there = await listing
     except NotFound:
         there = {}
     finally:
         listing.cancel()
-    here = as_stored(found, there)
-    hidden = _hidden(os.fsencode(source), here, there) if delete else {}
+    here = as_stored(scanned, there)
+    hidden = _unstorable(os.fsencode(source), here, there) if delete else {}
     for relative, why in hidden.items():
         skipped.add(f"{path.rstrip('/')}/{relative}", f"not deleted: {why}")
     todo = plan(here, there, upload=True, delete=delete, unread=[*skipped.unread, *hidden])
     for relative in todo.blocked:
-        skipped.add(here[relative].local, "something else has its name in the cluster")
+        skipped.add(here[relative].local, "the cluster has an entry of another kind with this name")
     base = path.rstrip("/")
 
-    figures = todo.to_figures()
+    counts = todo.to_figures()
     if not dry_run:
         await fs.mkdir(path)
         for relative in todo.drop:
@@ -232,14 +251,14 @@ async def upload(
         await make_directories(fs, base, [here[relative] for relative in todo.folders], skipped, in_flight=in_flight)
         others = [here[relative] for relative in todo.copy]
         stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
-        figures["copied"] = stored.files + stored.links
-    return {**figures, **skipped.to_figures()}
+        counts["copied"] = stored.files + stored.links
+    return {**counts, **skipped.to_figures()}
 
 
 async def download(
     fs: FsHandle, path: str, target: Local, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
-    """See :meth:`FsHandle.sync_down`."""
+    """Make a local directory equal to a directory in the cluster. See :meth:`FsHandle.sync_down`."""
     skipped = Skipped(log.warning)
     there = await tree_of(fs, path)
     root = os.fsencode(target)
@@ -249,17 +268,17 @@ async def download(
             del tree[relative]
     for relative, why in refused(root, sorted(there, key=lambda relative: relative not in here)).items():
         skipped.add(f"{path.rstrip('/')}/{relative}", why)
-        for hidden in [one for one in there if one == relative or one.startswith(f"{relative}/")]:
+        for hidden in [other for other in there if other == relative or other.startswith(f"{relative}/")]:
             del there[hidden]
     todo = plan(here, there, upload=False, delete=delete, unread=skipped.unread)
     for relative in todo.blocked:
-        skipped.add(here[relative].local, "it is something else than in the cluster")
+        skipped.add(here[relative].local, "the cluster has an entry of another kind with this name")
     base = path.rstrip("/")
 
     def local(relative: str) -> bytes:
         return os.path.join(root, *map(names.to_local, relative.split("/")))
 
-    figures = todo.to_figures()
+    counts = todo.to_figures()
 
     async def fetch(relative: str, known: Known) -> None:
         try:
@@ -271,20 +290,20 @@ async def download(
                     where = f"{base}/{relative}"
                     await get_file(fs, where, local(relative), progress=progress, follow=False, known=known)
         except (BadRequest, *CHANGED) as error:
-            figures["copied"] -= 1
+            counts["copied"] -= 1
             skipped.add(local(relative), error.message)
         except OSError as error:
-            figures["copied"] -= 1
+            counts["copied"] -= 1
             skipped.add(local(relative), f"it cannot be written: {error.strerror}")
 
     async def change() -> None:
         for relative in todo.drop:
             if relative in there and there[relative].kind != "dir":
-                continue  # it goes when its successor has arrived
+                continue  # It is deleted once its replacement has been downloaded.
             try:
                 remove(local(relative))
             except OSError as error:
-                figures["deleted"] -= 1
+                counts["deleted"] -= 1
                 skipped.add(local(relative), f"it cannot be deleted: {error.strerror}")
         for relative in todo.folders:
             make_folder(local(relative), skipped, top=False, whole=True)
@@ -301,7 +320,8 @@ async def download(
             for relative in sorted({*todo.drop, *todo.folders, *todo.copy}):
                 unlock(os.path.dirname(local(relative)))
             await change()
-        for relative, entry in reversed(there.items()):  # also those in which something was replaced
+        # Include unchanged directories: replacing an entry has changed their modification time.
+        for relative, entry in reversed(there.items()):
             if entry.kind == "dir" and relative not in todo.blocked and not _below(relative, todo.blocked):
                 apply(local(relative), entry.attributes())
-    return {**figures, **skipped.to_figures()}
+    return {**counts, **skipped.to_figures()}

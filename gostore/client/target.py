@@ -1,4 +1,4 @@
-"""Where a cluster is, and the secret that gives access to it: what ``--at`` names."""
+"""Resolves the option ``--at`` (a directory or ``HOST:PORT``) into a cluster's addresses and secret."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ TOKEN_VARIABLE = "GOSTORE_REST__TOKEN"  # noqa: S105
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The address of a cluster, and the secret that gives access to it. ``at``: where another process finds both."""
+    """The parameters for connecting to a cluster: its name, its secret, and the addresses of members or seeds.
+
+    ``at`` is the location from which another process can obtain the same parameters.
+    """
 
     cluster: str
     secret: str = field(repr=False)
@@ -36,23 +39,24 @@ class Target:
 
 
 def parse_seeds(name: str, text: str) -> tuple[Address, ...]:
-    """``HOST:PORT,HOST:PORT``. Raises :class:`ConfigError`."""
+    """Parse ``HOST:PORT,HOST:PORT,...`` into addresses. Raises :class:`ConfigError` for the option ``name``."""
     parts = [part.strip() for part in text.split(",")]
     return tuple(Address(*split_host_port(name, part), 0) for part in parts if part or len(parts) == 1)
 
 
 def absolute(at: str | os.PathLike[str]) -> str:
-    """``at`` in a form that is independent of the working directory: HOST:PORT, or the full path of a directory."""
+    """Return ``at`` in a form that is independent of the working directory: HOST:PORT, or an absolute path."""
     text = os.fspath(at)
     is_address = ":" in text and os.sep not in text and not os.path.exists(os.path.join(text, RECORD))
     return text if is_address else os.path.realpath(text)
 
 
 def read_connection(at: str | os.PathLike[str]) -> Target:
-    """Find a cluster. ``at`` is its directory (``gostore up --path``) or ``HOST:PORT``, also several, with commas.
+    """Return the connection parameters of the cluster at ``at``.
 
-    For ``HOST:PORT``, the secret is read from the environment variable ``GOSTORE_SECRET`` and the name of the cluster
-    from ``GOSTORE_CLUSTER``. Raises a :class:`ConfigError` that says what to do.
+    ``at`` is the cluster's directory (``gostore up --path``), or one or more comma-separated ``HOST:PORT`` addresses.
+    For addresses, the secret is read from the environment variable ``GOSTORE_SECRET`` and the name of the cluster from
+    ``GOSTORE_CLUSTER``. Raises a :class:`ConfigError` that says what to do.
     """
     record = read_record(Path(at))
     if record is not None:
@@ -83,7 +87,7 @@ def read_connection(at: str | os.PathLike[str]) -> Target:
 
 
 def host_for(addresses: list[Address]) -> str:
-    """The address at which to listen for answers: loopback if the whole cluster runs there."""
+    """Return the local address to which a client binds: loopback if all nodes are on loopback, else a wildcard."""
     if all(address.host in ("127.0.0.1", "localhost") for address in addresses):
         return "127.0.0.1"
     return "::" if any(":" in address.host for address in addresses) else "0.0.0.0"  # noqa: S104

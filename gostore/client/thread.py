@@ -1,9 +1,9 @@
-"""The one background thread of this interpreter that does all client input and output.
+"""The background thread whose event loop does all client I/O of this process.
 
-Why a thread: a notebook's own loop stands still while a cell computes or blocks, and a live view must go on moving.
-Handles (``gostore.core.twins``) run their coroutines here, whether they are awaited from the user's loop or called by
-their ``_sync`` twins. The thread is a daemon and starts with the first use; a process that was forked from this one
-starts its own.
+A thread is needed because a notebook's own loop is blocked while a cell computes, and a live view must keep updating.
+Handles (:mod:`gostore.core.twins`) run their coroutines here, whether they are awaited from the user's loop or called
+through their ``_sync`` wrappers. The thread is a daemon and starts on first use. A forked child process starts a new
+one.
 """
 
 from __future__ import annotations
@@ -22,18 +22,21 @@ from gostore.system.loops import new_loop
 
 T = TypeVar("T")
 
-# The loop needs it, and Python refuses to load it for the first time while the program exits.
+# The loop needs this module, and Python cannot import it for the first time during interpreter shutdown.
 importlib.import_module("concurrent.futures.thread")
 
 START_TIMEOUT_S = 30.0
 
 SIGNAL_CHECK_S = 0.2
-"""How often a waiting thread looks for an interrupt. Python runs signal handlers between two steps of the main thread,
-so an interrupt that arrives in the last moment before a wait would otherwise be noticed when the wait is over."""
+"""The interval at which a blocked caller wakes up to check for Ctrl-C, in seconds.
+
+Python runs signal handlers only between bytecodes of the main thread, so a signal that arrives just before a wait would
+otherwise go unnoticed until the wait ends.
+"""
 
 
 class ClientThread:
-    """A :class:`~gostore.core.twins.Runner` on a loop of its own."""
+    """A :class:`~gostore.core.twins.Runner` that runs coroutines on an event loop in a background thread."""
 
     def __init__(self) -> None:
         self._pid = os.getpid()
@@ -51,11 +54,11 @@ class ClientThread:
 
     @property
     def usable(self) -> bool:
-        """False in a process that was forked from the one that started the thread."""
+        """Whether the thread is running in this process. It is not in a forked child."""
         return self._pid == os.getpid() and self._thread.is_alive()
 
     def _check(self, coroutine: Coroutine[Any, Any, Any]) -> None:
-        """Raises :class:`Unavailable` in a forked child: the thread that would run the coroutine is its parent's."""
+        """Raise :class:`Unavailable` in a forked child, which lacks the thread that would run the coroutine."""
         if self._pid != os.getpid():
             coroutine.close()
             raise Unavailable(
@@ -71,7 +74,7 @@ class ClientThread:
         loop.run_forever()
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        """Await on the background loop, from any loop; cancelling the caller cancels the coroutine."""
+        """Run a coroutine on the background loop and await it from any loop. Cancelling the caller cancels it."""
         self._check(coroutine)
         if asyncio.get_running_loop() is self.loop:
             return await coroutine
@@ -83,11 +86,14 @@ class ClientThread:
             raise
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        """Wait in the calling thread. Ctrl-C (or a notebook's interrupt) cancels the coroutine and is raised here."""
+        """Run a coroutine on the background loop and block until it finishes.
+
+        Ctrl-C, or a notebook's interrupt, cancels the coroutine and is raised here.
+        """
         self._check(coroutine)
         if threading.current_thread() is self._thread:
             coroutine.close()
-            raise RuntimeError("a _sync twin was called on gostore's own thread; await the coroutine instead")
+            raise RuntimeError("a _sync method was called on gostore's own thread; await the coroutine instead")
         wake_on_signals()
         waiting = _Waiting(coroutine)
         try:
@@ -102,10 +108,10 @@ class ClientThread:
 
 
 class _Waiting(Generic[T]):
-    """A coroutine on the client thread, and another thread that waits for it.
+    """An interrupt-safe future for a coroutine that runs on the client thread while another thread blocks on it.
 
-    ``concurrent.futures`` would do, but for interrupts: one that arrives just before its wait begins is not noticed
-    until the wait ends, and one that arrives in the middle of its bookkeeping may leave its lock held for ever.
+    ``concurrent.futures`` is not safe against interrupts: one that arrives just before its wait is not noticed until
+    the wait ends, and one that arrives during its bookkeeping may leave its lock held forever.
     """
 
     def __init__(self, coroutine: Coroutine[Any, Any, T]) -> None:
@@ -138,7 +144,7 @@ _lock = threading.Lock()
 
 
 def client_thread() -> ClientThread:
-    """The thread of this process, started by the first call."""
+    """Return the client thread of this process, starting it on the first call."""
     global _shared  # noqa: PLW0603 - one per process is the point
     with _lock:
         if _shared is None or not _shared.usable:

@@ -1,4 +1,7 @@
-"""Small files of one directory travel in one call, and are committed together (``gostore.services.fs.together``)."""
+"""Groups small files of one directory into batches, each written with one request and one commit.
+
+:mod:`gostore.services.fs.together` is the node's side.
+"""
 
 from __future__ import annotations
 
@@ -13,18 +16,18 @@ from gostore.client.sources import Content, open_source
 T = TypeVar("T")
 
 FILES_MAX: Final = 64
-"""In one call. More: fewer commits; fewer: less has to be sent again, one by one, when something is in the way."""
+"""The maximum number of files in a batch. More saves commits; fewer means less to resend if a batch is rejected."""
 
 SIZE_BYTES_MAX: Final = 2 * 1024 * 1024
-"""Of all files in one call."""
+"""The maximum total size of the files in one batch."""
 
 SMALL_SIZE_BYTES: Final = 256 * 1024
-"""Larger files travel alone: for them, the commits are a small part of the work."""
+"""The size up to which a file is batched. For a larger file, the commit is only a small part of the work."""
 
 
 @dataclass(frozen=True, slots=True)
 class SmallFile:
-    """``attributes``: ``mode``, ``modified_ns``."""
+    """A small file that is held in memory for a batched write. ``attributes`` may have ``mode`` and ``modified_ns``."""
 
     path: str
     data: bytes
@@ -33,7 +36,7 @@ class SmallFile:
 
     @classmethod
     def of(cls, path: str, content: Content) -> Self:
-        """Of content for which :func:`place_of` gives a size. Raises :class:`BadRequest` if it cannot be read."""
+        """Load content for which :func:`place_of` returns a size. Raises :class:`BadRequest` if it cannot be read."""
         if isinstance(content, str):
             return cls(path, content.encode())
         if isinstance(content, bytes | bytearray | memoryview):
@@ -43,7 +46,7 @@ class SmallFile:
 
 
 def place_of(file: tuple[str, Content]) -> tuple[str, int] | None:
-    """The directory and size of a path and its content; None for content whose size is not known before."""
+    """Return the directory and size of a ``(path, content)`` pair, or None if the size is not known in advance."""
     path, content = file
     if isinstance(content, os.PathLike):
         status = os.stat(content) if os.path.isfile(content) else None
@@ -56,9 +59,9 @@ def place_of(file: tuple[str, Content]) -> tuple[str, int] | None:
 
 
 def groups(items: Iterable[T], place: Callable[[T], tuple[str, int] | None]) -> Iterator[list[T]]:
-    """The items in their order, those together that can travel together.
+    """Split the items into batches of consecutive small files of one directory, keeping their order.
 
-    ``place``: the directory and size of an item; None if it has to travel alone.
+    ``place`` returns the directory and size of an item, or None if the item cannot be batched.
     """
     group: list[T] = []
     folder, size = "", 0

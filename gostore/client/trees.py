@@ -1,7 +1,7 @@
-"""Whole directories, from a local disk into the cluster and back.
+"""Copies whole directory trees from a local disk into the cluster and back.
 
-What is restored is what was stored: empty directories, symbolic links, permissions, times, and names of any bytes. What
-cannot be copied is named and counted, and the rest is copied all the same.
+A round trip preserves empty directories, symbolic links, permissions, modification times, and names with arbitrary
+bytes. Entries that cannot be copied are reported and skipped, and the rest is still copied.
 """
 
 from __future__ import annotations
@@ -43,25 +43,26 @@ if TYPE_CHECKING:
     from gostore.client.files import FsHandle
 
 Progress = Callable[[int], None]
-"""Called with the number of bytes that were copied since the last call."""
+"""A progress callback, which gets the number of bytes copied since its last call."""
 
 log = logging.getLogger("gostore.files")
 
 GET_ATTEMPTS_MAX: Final = 4
-"""Readings of a file that is overwritten while it is read."""
+"""The maximum number of attempts to read a file that keeps being overwritten during the read."""
 
 OF_THIS_FILE: Final = (AlreadyExists, BadRequest, IsADirectory, NotADirectory, TooLarge)
-"""Errors that say something of one file, and nothing of the others."""
+"""The errors that affect only one file of a tree, so that the file is skipped and the copy continues."""
 
 GONE: Final = (NotFound, NotADirectory)
-"""What was listed a moment ago was removed since, or a directory above it replaced by a file."""
+"""The errors that mean that a listed entry has since been deleted, or a parent directory replaced by a file."""
 
 CHANGED: Final = (*GONE, Conflict, IsADirectory)
-"""The same, or it is written faster than it can be read."""
+"""The errors that mean that a listed file has since been deleted or replaced, or is rewritten faster than it is read.
+"""
 
 
 async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, progress: Progress) -> dict[str, Any]:
-    """See :meth:`FsHandle.put_tree`."""
+    """Upload a local directory tree to ``path`` in the cluster. See :meth:`FsHandle.put_tree`."""
     if not os.path.isdir(source):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
     await fs.mkdir(path)
@@ -76,18 +77,18 @@ async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, pr
 
 @dataclass(slots=True)
 class Stored:
-    """What has arrived in the cluster."""
+    """The numbers of files, links and bytes that an upload has stored in the cluster."""
 
     files: int = 0
     links: int = 0
     size_bytes: int = 0
-    """Of the files."""
+    """The total size of the stored files, without links."""
 
 
 async def store_files(
     fs: FsHandle, base: str, entries: Iterable[Entry], skipped: Skipped, *, in_flight: int, progress: Progress
 ) -> Stored:
-    """Write local files and symbolic links below ``base``, where their directories are already."""
+    """Upload local files and symbolic links below ``base``. Their directories must already exist in the cluster."""
     stored = Stored()
 
     async def store_group(group: list[Entry]) -> None:
@@ -112,7 +113,7 @@ async def store_files(
                 stored.links += 1
                 return
             with open(entry.local, "rb") as content:
-                # Of what is read now, not of what was listed: the time tells later whether there is anything new.
+                # Use the attributes of the open file, not those from the scan: a later sync relies on the time.
                 written = await fs.write(where, content, **attributes(os.fstat(content.fileno())))
         except OF_THIS_FILE as error:
             skipped.add(entry.local, error.message)
@@ -123,40 +124,47 @@ async def store_files(
             stored.size_bytes += written["size"]
             progress(written["size"])
 
-    def place(entry: Entry) -> tuple[str, int]:
+    def folder_and_size(entry: Entry) -> tuple[str, int]:
         return entry.path.rpartition("/")[0], entry.status.st_size
 
-    async with aclosing(as_done(groups(entries, place), store_group, in_flight)) as done:
+    async with aclosing(as_done(groups(entries, folder_and_size), store_group, in_flight)) as done:
         async for _ in done:
             pass
     return stored
 
 
 def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
-    """None when one cannot be read, or has grown: then each is stored alone, and tells what is wrong with it."""
-    found: list[SmallFile] = []
+    """Read small local files and links into memory for a batched write.
+
+    Returns None if one is unreadable or has grown too large. The caller then stores each individually, which reports
+    the exact error.
+    """
+    files: list[SmallFile] = []
     try:
         for entry in entries:
             where = f"{base}/{entry.path}"
             if entry.kind == "link":
-                known = {"modified_ns": entry.status.st_mtime_ns}
-                found.append(SmallFile(where, os.readlink(entry.local), LINK_TYPE, known))
+                link_attributes = {"modified_ns": entry.status.st_mtime_ns}
+                files.append(SmallFile(where, os.readlink(entry.local), LINK_TYPE, link_attributes))
                 continue
             with open(entry.local, "rb") as content:
                 status = os.fstat(content.fileno())
                 data = content.read(SMALL_SIZE_BYTES + 1)
             if len(data) > SMALL_SIZE_BYTES:
                 return None
-            found.append(SmallFile(where, data, attributes=attributes(status)))
+            files.append(SmallFile(where, data, attributes=attributes(status)))
     except OSError:
         return None
-    return found
+    return files
 
 
 async def make_directories(
     fs: FsHandle, base: str, entries: Iterable[Entry], skipped: Skipped, *, in_flight: int
 ) -> None:
-    """Create local directories below ``base`` in the cluster: together, and what that leaves level by level."""
+    """Create the counterparts of local directories below ``base`` in the cluster.
+
+    They are created in batches. Any that a batch could not create are then created individually, level by level.
+    """
     wanted = {f"{base}/{entry.path}": entry for entry in entries}
     folders = {path: write_options(**attributes(entry.status)) for path, entry in wanted.items()}
     levels: dict[int, list[str]] = {}
@@ -170,19 +178,19 @@ async def make_directories(
         except OF_THIS_FILE as error:
             skipped.add(entry.local, error.message)
 
-    for _, some in sorted(levels.items()):
-        async with aclosing(as_done(some, make, in_flight)) as done:
+    for _, level in sorted(levels.items()):
+        async with aclosing(as_done(level, make, in_flight)) as done:
             async for _ in done:
                 pass
 
 
 async def get_tree(fs: FsHandle, path: str, target: Local, *, in_flight: int, progress: Progress) -> dict[str, Any]:
-    """See :meth:`FsHandle.get_tree`."""
+    """Download the directory tree at ``path`` into a local directory. See :meth:`FsHandle.get_tree`."""
     skipped = Skipped(log.warning)
     folders: list[tuple[bytes, dict[str, Any]]] = []
     with unlocking() as unlock:
         total = await _get_tree(fs, names.from_text(path), target, folders, skipped, unlock, in_flight, progress)
-    for local, header in reversed(folders):  # a directory may be closed to writers
+    for local, header in reversed(folders):  # Do this last, as the restored mode may make a directory read-only.
         apply(local, header)
     return {**total, **skipped.to_figures()}
 
@@ -197,46 +205,46 @@ async def _get_tree(
     in_flight: int,
     progress: Progress,
 ) -> dict[str, Any]:
-    """All but the permissions and times of the directories, which are added to ``folders``."""
+    """Download a tree, but defer the permissions and times of its directories by appending them to ``folders``."""
     files: list[tuple[str, bytes, Listed]] = []
     root = os.fsencode(target)
-    whole = may_fill(root)
+    into_cluster = may_fill(root)
     stack = [(top, root, await fs.header(top))]
     listed = await list_tree(fs, top)
     while stack:
-        here, local, header = stack.pop()
-        entries = listed.get(here)
-        if entries is None:  # it was removed meanwhile
+        folder, local, header = stack.pop()
+        entries = listed.get(folder)
+        if entries is None:  # The directory was removed during the listing.
             continue
-        if not make_folder(local, skipped, top=local == root, whole=whole):
+        if not make_folder(local, skipped, top=local == root, whole=into_cluster):
             continue
         unlock(local)
         folders.append((local, header))
         impossible = refused(local, [entry.name for entry in entries])
         for entry in entries:
-            below = f"{here.rstrip('/')}/{entry.name}"
+            child = f"{folder.rstrip('/')}/{entry.name}"
             copy = os.path.join(local, names.to_local(entry.name))
             if why := impossible.get(entry.name):
-                skipped.add(below, why)
+                skipped.add(child, why)
             elif entry.kind == "dir":
-                stack.append((below, copy, entry.attributes()))
+                stack.append((child, copy, entry.attributes()))
             else:
-                files.append((below, copy, entry))
+                files.append((child, copy, entry))
     total = {"files": 0, "bytes": 0}
 
     async def fetch(file: tuple[str, bytes, Listed], known: Known) -> None:
-        below, local, entry = file
+        child, local, entry = file
         try:
-            if os.path.isdir(local) and (not os.path.islink(local) or (not whole and holds_cluster(local))):
-                skipped.add(local, "a directory is there")
+            if os.path.isdir(local) and (not os.path.islink(local) or (not into_cluster and holds_cluster(local))):
+                skipped.add(local, "a local directory has this name")
                 return
             if entry.kind == "link":
-                make_link(local, await fs.read(below) if known is None else known[1], entry.attributes())
+                make_link(local, await fs.read(child) if known is None else known[1], entry.attributes())
                 return
-            # Where a link is here, the tree has a file: what the link leads to is none of its business.
-            size = await get_file(fs, below, local, progress=progress, follow=False, known=known)
+            # If a local link has the file's name, replace the link and leave its target alone.
+            size = await get_file(fs, child, local, progress=progress, follow=False, known=known)
         except CHANGED as error:
-            skipped.add(below, error.message)
+            skipped.add(child, error.message)
         except BadRequest as error:
             skipped.add(local, error.message)
         except OSError as error:
@@ -245,15 +253,19 @@ async def _get_tree(
             total["files"] += 1
             total["bytes"] += size
 
-    # Links last: nothing is written through one.
+    # Create links last, so that nothing is written through one.
     for link in (False, True):
-        some = [file for file in files if (file[2].kind == "link") is link]
-        await read_each(fs._connection, some, lambda file: (file[0], file[2].size), fetch, in_flight)
+        selected = [file for file in files if (file[2].kind == "link") is link]
+        await read_each(fs._connection, selected, lambda file: (file[0], file[2].size), fetch, in_flight)
     return total
 
 
 def make_folder(local: bytes, skipped: Skipped, *, top: bool, whole: bool) -> bool:
-    """``top``: the directory that the user named; it may be a link to one. ``whole``: also write into clusters."""
+    """Create a local directory for a download. Return False, and record the reason, if it must be skipped.
+
+    ``top``: this is the directory that the user named; it may be a symbolic link, and a failure raises
+    :class:`BadRequest`. ``whole``: also allow the data directory of a cluster.
+    """
     try:
         if os.path.islink(local) and not top:
             skipped.add(local, "a symbolic link is in the place of a directory")
@@ -265,7 +277,7 @@ def make_folder(local: bytes, skipped: Skipped, *, top: bool, whole: bool) -> bo
     except OSError as error:
         if top:
             raise BadRequest(f"{os.fsdecode(local)!r} cannot be written: {error.strerror}") from None
-        skipped.add(local, f"it cannot be made: {error.strerror}")
+        skipped.add(local, f"it cannot be created: {error.strerror}")
         return False
     return True
 
@@ -273,7 +285,7 @@ def make_folder(local: bytes, skipped: Skipped, *, top: bool, whole: bool) -> bo
 async def get_file(
     fs: FsHandle, path: str, target: Local, *, progress: Progress, follow: bool = True, known: Known = None
 ) -> int:
-    """See :meth:`FsHandle.get`. ``known``: the file, if it was read already."""
+    """Download one file and return its size (see :meth:`FsHandle.get`). ``known``: its prefetched header and data."""
     if known is not None:
         header, data = known
         with replacing(target, header, follow=follow) as out:
@@ -283,15 +295,15 @@ async def get_file(
     for attempt in range(1, GET_ATTEMPTS_MAX + 1):
         try:
             return await _get_file(fs, path, target, progress, follow)
-        except Conflict:  # it was overwritten while it was read
-            if attempt == GET_ATTEMPTS_MAX or is_stream(target):  # which has the beginning already
+        except Conflict:  # The file was overwritten during the read.
+            if attempt == GET_ATTEMPTS_MAX or is_stream(target):  # A stream cannot be rewound for a retry.
                 raise
     raise AssertionError("GET_ATTEMPTS_MAX is at least 1")
 
 
 async def _get_file(fs: FsHandle, path: str, target: Local, progress: Progress, follow: bool) -> int:
     async with aclosing(fs._pieces(path)) as pieces:
-        header, piece = await anext(pieces)  # before anything local is touched
+        header, piece = await anext(pieces)  # Fail before any local file is touched.
         with replacing(target, header, follow=follow) as out:
             size = out.write(piece)
             progress(size)
@@ -302,7 +314,7 @@ async def _get_file(fs: FsHandle, path: str, target: Local, progress: Progress, 
 
 
 def directory_target(path: str, target: Local) -> bytes:
-    """Where a file goes that is copied to ``target``: into it, when that is a directory or ends like one."""
+    """Return the local path for a download of ``path``: ``target``, or a file in it if it denotes a directory."""
     local = os.fsencode(target)
     if os.path.basename(local) in (b"", b".", b"..") or os.path.isdir(local):
         return os.path.join(local, names.to_local(path.rstrip("/").rpartition("/")[2]))

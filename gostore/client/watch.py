@@ -1,7 +1,7 @@
 """Watches: a client receives every committed change of a key, or of all keys with a prefix.
 
     async with db.watch("config", prefix="limits/") as watch:
-        seen = dict(await db.scan("config", "limits/"))  # includes everything from before the watch
+        limits = dict(await db.scan("config", "limits/"))  # includes everything from before the watch
         async for change in watch:
             ...  # change.key, change.value, change.deleted, change.version, change.shard
 
@@ -55,19 +55,27 @@ from gostore.core.twins import Runner, SyncTwins, sync_twin
 from gostore.core.values import unpack
 
 WAIT_S: Final = 2.0
-"""How long a leader may wait for a change before it says that there is none. Longer: fewer messages of a quiet watch;
-shorter: sooner away from one that is dead or deposed."""
+"""The long-poll timeout: how long a leader may wait for a change before it replies that there is none, in seconds.
+
+A longer wait means fewer messages for an idle watch; a shorter one detects a dead or deposed leader sooner.
+"""
 
 ANSWER_S: Final = 1.5
-"""For the answer beside that, read barrier and both ways; doubles for a shard in trouble."""
+"""The time allowed for a reply in addition to :data:`WAIT_S`, for the read barrier and the round trip, in seconds.
+
+It doubles with each failed attempt for a shard, up to eight times this.
+"""
 
 PAUSE_S: Final = (0.02, 0.5)
-"""Before a shard is asked again whose leader was not found: from, doubling, to."""
+"""The initial and the maximum backoff, in seconds, before retrying a shard whose leader was not found. It doubles."""
 
 
 @dataclass(slots=True)
 class _Trouble:
-    """A shard that did not answer. ``asked_s``: seconds that it was tried, up to ``last_s`` (loop time)."""
+    """The retry state of a shard whose requests are failing.
+
+    ``asked_s`` is the time spent on retries up to ``last_s``, the loop time of the last failure.
+    """
 
     error: GoStoreError
     last_s: float
@@ -78,8 +86,8 @@ class _Trouble:
 class Watch(SyncTwins):
     """A stream of committed changes, for ``async with`` or ``with``. :meth:`DbHandle.watch` creates it.
 
-    ``position``: shard -> index up to which all changes were delivered. Pass it as ``since`` to continue with another
-    watch. (In the middle of a transaction, it is the index before the transaction.)
+    ``position`` maps each shard to the log index up to which all changes were delivered. Pass it as ``since`` to
+    continue with another watch. (In the middle of a transaction, it is the index before the transaction.)
     """
 
     def __init__(
@@ -94,7 +102,7 @@ class Watch(SyncTwins):
         timeout_s: float = TIMEOUT_S,
     ) -> None:
         if (key is None) == (prefix is None):
-            raise BadRequest(f"watch(key={key!r:.100}, prefix={prefix!r:.100}): give either, not both")
+            raise BadRequest(f"watch(key={key!r:.100}, prefix={prefix!r:.100}): give exactly one of the two")
         for name, text in (("container", container), ("key", key), ("prefix", prefix)):
             if not isinstance(text, str | None):
                 raise BadRequest(f"watch: {name} = {text!r:.100} is not a string")
@@ -106,27 +114,30 @@ class Watch(SyncTwins):
         self._from = _checked(since)
         self._timeout_s = timeout_s
         self._range: tuple[str, str, str | None] | None = None
-        """The container's physical name, and the keys from, to."""
+        """The watched range: the container's physical name, the start key and the end key. None until opened."""
         self._closed = False
         self._since: dict[int, tuple[int, int]] = {}
-        """Shard -> (index, skip): what was received, as the nodes count it."""
+        """For each shard, the position ``(index, skip)`` up to which changes were received, as the nodes count it."""
         self._leaders: dict[int, str] = {}
         self._free: dict[int, None] = {}
-        """Shards without a request under way."""
-        self._troubles: dict[int, _Trouble] = {}
-        """Of the shards that cannot be asked."""
+        """The shards that have no request in flight."""
+        self._retries: dict[int, _Trouble] = {}
+        """The retry state of each shard whose last request failed."""
         self._tasks: dict[asyncio.Task[None], None] = {}
         self._answers: deque[tuple[str, list[int], list[Any] | GoStoreError]] = deque()
         self._arrived = asyncio.Event()
         self._buffer: deque[Change] = deque()
         self._dropped = 0
-        """Changes that have left the buffer."""
+        """The number of changes that have been removed from the buffer so far."""
         self._taken = 0
-        """Changes that were handed out. They leave the buffer with the next wait: one that was cancelled on its way to
-        the consumer's loop is given again."""
+        """The number of changes that have been handed to the consumer so far.
+
+        They are removed from the buffer only by the next wait, so that a change is delivered again if the wait was
+        cancelled before the change reached the consumer's loop.
+        """
         self._error: GoStoreError | None = None
 
-    # beginning and end
+    # opening and closing
 
     async def open(self) -> Self:
         """Start the watch.
@@ -139,10 +150,10 @@ class Watch(SyncTwins):
             return self
         connection = self._connection()
         reply = await connection.call("db", "watch", *self._what, repeatable=True, timeout_s=self._timeout_s)
-        physical, start, end, ways = reply.value
-        begin = self._begin({shard: (index, kept) for shard, index, kept, _ in ways})
+        physical, start, end, shard_states = reply.value
+        begin = self._begin({shard: (index, oldest) for shard, index, oldest, _ in shard_states})
         self._since = {shard: (index, 0) for shard, index in begin.items()}
-        self._leaders = {shard: leader for shard, _, _, leader in ways}
+        self._leaders = {shard: leader for shard, _, _, leader in shard_states}
         self._free = dict.fromkeys(self._since)
         self._range = (physical, start, end)
         return self
@@ -150,7 +161,10 @@ class Watch(SyncTwins):
     open_sync = sync_twin(open)
 
     def _begin(self, known: Mapping[int, tuple[int, int]]) -> dict[int, int]:
-        """Shard -> index. ``known``: shard -> (its index now, the oldest from which changes are kept)."""
+        """Return the log index after which the watch starts in each shard, validating ``since``.
+
+        ``known`` maps each shard to its current index and the oldest index from which changes are retained.
+        """
         since = self._from
         if since is None:
             return {shard: index for shard, (index, _) in known.items()}
@@ -163,11 +177,11 @@ class Watch(SyncTwins):
             since = dict.fromkeys(known, since)
         if missing := [shard for shard in known if shard not in since]:
             raise BadRequest(f"since = {dict(since)!r:.200}: names no version of shard {missing[0]}")
-        for shard, (index, kept) in known.items():
+        for shard, (index, oldest) in known.items():
             if since[shard] > index:
                 raise BadRequest(f"since = {since[shard]}: shard {shard} is only at version {index}")
-            if since[shard] < kept:
-                raise self._gap(Compacted(f"shard {shard} keeps what came after {kept}, not after {since[shard]}"))
+            if since[shard] < oldest:
+                raise self._gap(Compacted(f"shard {shard} keeps what came after {oldest}, not after {since[shard]}"))
         return {shard: since[shard] for shard in known}
 
     @staticmethod
@@ -175,7 +189,7 @@ class Watch(SyncTwins):
         return Compacted(f"{error.message}: read again, and begin a new watch before that", **error.details)
 
     async def close(self) -> None:
-        """End the watch; iterating it ends as well. Calling it again has no effect."""
+        """Close the watch, which also ends any iteration over it. Calling it again has no effect."""
         self._closed = True
         for task in self._tasks:
             task.cancel()
@@ -204,11 +218,11 @@ class Watch(SyncTwins):
 
     @property
     def position(self) -> dict[int, int]:
-        """Shard -> index up to which all changes were delivered."""
-        found = {shard: index for shard, (index, _) in self._since.items()}
+        """The log index of each shard up to which all changes were delivered."""
+        indices = {shard: index for shard, (index, _) in self._since.items()}
         for change in reversed(list(self._buffer)[self._taken - self._dropped :]):
-            found[change.shard] = change.version - 1
-        return found
+            indices[change.shard] = change.version - 1
+        return indices
 
     def __aiter__(self) -> Self:
         return self
@@ -230,10 +244,10 @@ class Watch(SyncTwins):
         self._taken += 1
         return changes[0]
 
-    # Not `async def`: what was handed out must be counted in the consumer's loop, and not in the runner's.
+    # Not `async def`: delivered changes must be counted in the consumer's loop, not in the runner's.
 
     def poll(self, timeout_s: float = 1.0) -> Awaitable[list[Change]]:
-        """The changes received so far. If there are none, wait up to ``timeout_s`` for the next ones.
+        """Return the changes received so far. If there are none, wait up to ``timeout_s`` for the next ones.
 
         Returns an empty list if nothing has changed by then.
         """
@@ -245,16 +259,19 @@ class Watch(SyncTwins):
         return changes
 
     def poll_sync(self, timeout_s: float = 1.0) -> list[Change]:
-        """The changes that are there; if none, those that come first in ``timeout_s``, or an empty list.
+        """Return the changes received so far. If there are none, wait up to ``timeout_s`` for the next ones.
 
-        Blocks until it is done; the same as ``poll``.
+        This is the blocking version of ``poll``. It returns an empty list if nothing has changed by then.
         """
         changes = self._runner.run_sync(self._wait(self._taken, timeout_s))
         self._taken += len(changes)
         return changes
 
     async def _wait(self, taken: int, timeout_s: float | None) -> list[Change]:
-        """Everything received after the first ``taken`` changes, at least one; none after ``timeout_s``, or the end."""
+        """Wait for changes beyond the first ``taken``, and return all that are buffered.
+
+        Returns an empty list if ``timeout_s`` expires or the watch is closed.
+        """
         if self._range is None:
             raise Unavailable("this watch has not started; use it inside `async with` or `with`")
         while self._dropped < taken:
@@ -268,12 +285,12 @@ class Watch(SyncTwins):
         return list(self._buffer)
 
     async def _fill(self) -> None:
-        """Until something is in the buffer, or it is closed."""
+        """Request changes until the buffer is not empty or the watch is closed."""
         while True:
             while self._answers:
                 self._take(*self._answers.popleft())
             if isinstance(self._error, Unavailable):
-                error, self._error = self._error, None  # the next iteration waits again
+                error, self._error = self._error, None  # The error is transient: the next iteration waits again.
                 raise error
             if self._buffer or self._closed:
                 return
@@ -284,19 +301,19 @@ class Watch(SyncTwins):
             if not self._answers:
                 await self._arrived.wait()
 
-    # asking
+    # requests
 
     def _ask(self) -> None:
-        """See to it that the leader of every shard is being asked."""
+        """Send a request for changes to the leader of every shard that has none in flight."""
         connection = self._connection()
         groups: dict[tuple[str, int | None], list[int]] = {}
         for shard in self._free:
             node = self._leaders.get(shard) or connection.pick()
-            # A shard in trouble must not delay the others.
-            groups.setdefault((node, shard if shard in self._troubles else None), []).append(shard)
+            # A failing shard gets a separate request, so that it does not delay the others.
+            groups.setdefault((node, shard if shard in self._retries else None), []).append(shard)
         for (node, _), shards in groups.items():
-            trouble = self._troubles.get(shards[0])
-            attempts = 0 if trouble is None else trouble.attempts
+            retry = self._retries.get(shards[0])
+            attempts = 0 if retry is None else retry.attempts
             task = connection.env.tasks.start(self._ask_one(connection, node, shards, attempts), name="watch")
             self._tasks[task] = None
             task.add_done_callback(lambda done: self._tasks.pop(done, None))
@@ -304,9 +321,9 @@ class Watch(SyncTwins):
 
     async def _ask_one(self, connection: Connection, node: str, shards: list[int], attempts: int) -> None:
         assert self._range is not None
-        found: list[Any] | GoStoreError = Unavailable("the connection was closed")
+        result: list[Any] | GoStoreError = Unavailable("the connection was closed")
         try:
-            if attempts > 1:  # the first time, somebody was named perhaps, or will be by whoever is asked next
+            if attempts > 1:  # The first retry is immediate: the last reply or the next one may name the leader.
                 pause_s = min(PAUSE_S[0] * 2.0 ** min(attempts, 16), PAUSE_S[1])
                 await asyncio.sleep(pause_s * connection.env.rng.uniform(0.5, 1.0))
             since = [[shard, *self._since[shard]] for shard in shards]
@@ -316,21 +333,22 @@ class Watch(SyncTwins):
                 timeout_s=wait_s + connection.endpoint.pace.at_least(ANSWER_S * 2.0 ** min(attempts, 3), HOPS),
             )  # fmt: skip
             answers: list[Any] = reply.value
-            found = answers
+            result = answers
             if any(len(answer) == 2 and _is_dropped(answer[1]) for answer in answers):
                 await self._check_dropped(connection)
         except GoStoreError as error:
-            found = error
+            result = error
             if not isinstance(error, Unavailable):
                 connection.shun(node)
         finally:
-            self._answers.append((node, shards, found))
+            self._answers.append((node, shards, result))
             self._arrived.set()
 
     async def _check_dropped(self, connection: Connection) -> None:
-        """Raises ``Unavailable``, so that the shard is asked again, unless the container was dropped indeed.
+        """Verify a shard's claim that the container was dropped. If it is false, raise ``Unavailable`` to cause a
+        retry.
 
-        A shard that has forgotten some dropped containers takes for dropped what it does not know, until a node looks
+        A shard that has forgotten some dropped containers treats every unknown container as dropped, until a node looks
         the container up; see :mod:`gostore.services.db.drops`.
         """
         assert self._range is not None
@@ -343,15 +361,15 @@ class Watch(SyncTwins):
         if reply.value[0] == self._range[0]:
             raise Unavailable("the shard did not know the container")
 
-    def _take(self, node: str, shards: list[int], found: list[Any] | GoStoreError) -> None:
-        if isinstance(found, GoStoreError):
-            found = [[shard, found.to_wire()] for shard in shards]
-        # Those that filled the answer come last in the next one.
-        for answer in sorted(found, key=lambda answer: 0 if len(answer) == 2 else len(answer[4])):
+    def _take(self, node: str, shards: list[int], result: list[Any] | GoStoreError) -> None:
+        if isinstance(result, GoStoreError):
+            result = [[shard, result.to_wire()] for shard in shards]
+        # For fairness, the shards that filled this reply come last in the next request.
+        for answer in sorted(result, key=lambda answer: 0 if len(answer) == 2 else len(answer[4])):
             self._free[answer[0]] = None
             match answer:
                 case [shard, None, index, skip, rows]:
-                    self._troubles.pop(shard, None)
+                    self._retries.pop(shard, None)
                     self._leaders[shard] = node
                     self._since[shard] = (index, skip)
                     self._buffer.extend(self._change(shard, *row) for row in rows)
@@ -363,33 +381,34 @@ class Watch(SyncTwins):
         return Change(self._what[0], key, version, shard, value, deleted=packed is None)
 
     def _fail(self, shard: int, node: str, error: GoStoreError) -> None:
-        """It is asked again elsewhere, unless the error is the end, or it goes on for too long."""
+        """Handle a shard's error: prepare a retry, or fail the watch if the error is final or has lasted too long."""
         gap = isinstance(error, Compacted)
         if isinstance(error, NotFound) or (gap and not error.details.get("ahead")):
             self._error = self._gap(error) if isinstance(error, Compacted) else error
             return
         now_s = asyncio.get_running_loop().time()
-        trouble = self._troubles.setdefault(shard, _Trouble(error, now_s))
-        trouble.attempts += 1
-        trouble.asked_s += min(now_s - trouble.last_s, PAUSE_S[1] + ANSWER_S)  # more is time without a waiting program
-        trouble.last_s = now_s
+        retry = self._retries.setdefault(shard, _Trouble(error, now_s))
+        retry.attempts += 1
+        # A longer gap is time in which the program was not waiting, and does not count.
+        retry.asked_s += min(now_s - retry.last_s, PAUSE_S[1] + ANSWER_S)
+        retry.last_s = now_s
         self._leaders.pop(shard, None)
         if not isinstance(error, NotOwner):
-            trouble.error = error
+            retry.error = error
         elif isinstance(owner := error.details.get("owner"), str) and owner != node:
             self._leaders[shard] = owner
-        if trouble.asked_s >= self._timeout_s:
-            trouble.asked_s = 0.0
-            self._error = self._error or self._given_up(shard, trouble.error)
+        if retry.asked_s >= self._timeout_s:
+            retry.asked_s = 0.0
+            self._error = self._error or self._final_error(shard, retry.error)
 
-    def _given_up(self, shard: int, error: GoStoreError) -> GoStoreError:
+    def _final_error(self, shard: int, error: GoStoreError) -> GoStoreError:
         if isinstance(error, Compacted):
             return self._gap(error)
         return Unavailable(f"shard {shard} cannot be watched for {self._timeout_s:g} s: {error.message}")
 
 
 def _is_dropped(error: Any) -> bool:
-    return isinstance(found := error_from_wire(error), NotFound) and "dropped" in found.details
+    return isinstance(decoded := error_from_wire(error), NotFound) and "dropped" in decoded.details
 
 
 def _checked(since: Any) -> int | Mapping[int, int] | None:

@@ -1,11 +1,12 @@
-"""How many writes one client has under way: as many as the cluster answers soon, and fewer when it is slow.
+"""Congestion control for a client's writes: an adaptive limit on the number of writes in flight.
 
-Storing a tree starts dozens of writes at once. On a busy machine each of them would take as long as all of them,
-until their time is over and they are repeated, which makes the machine slower still. So the window is what TCP does
-(Jacobson, Karels: "Congestion Avoidance and Control", 1988): it begins small and grows with each answer, by one at
-first and by a part of one after it was cut; a slow answer halves it, once for all that were under way with it.
+Uploading a tree starts dozens of writes at once. On a busy machine, each would take as long as all of them together,
+time out and be retried, which slows the machine further. The window therefore works as in TCP (Jacobson, Karels:
+"Congestion Avoidance and Control", 1988). It starts small and grows by one with each fast reply (slow start). A slow
+reply halves it, at most once for all writes that were in flight together. After the first decrease, it grows by only a
+fraction per reply (congestion avoidance).
 
-A write that waits for its turn has not begun: its time runs from its turn on.
+The timeout of a write starts only when the window admits it.
 """
 
 from __future__ import annotations
@@ -17,21 +18,27 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 FIRST: Final = 4
-"""It doubles with each round of quick answers, so an idle cluster has as many as it can do within a blink. Larger: of
-twenty clusters that begin together on two processors, most would not answer in time."""
+"""The initial number of writes in flight. It doubles with each round of fast replies, so an idle cluster fills quickly.
+
+With a larger value, most of twenty clusters that start together on two CPU cores would time out.
+"""
 LEAST: Final = 4
-"""Never fewer: one write keeps a cluster no busier than its slowest sync."""
+"""The minimum size of the write window. With a single write in flight, the cluster would idle during its slowest sync.
+"""
 MOST: Final = 4096
 
 SLOW_S: Final = 4.0
-"""An answer that takes longer is slow. Well below the time after which a client gives up."""
+"""The latency, in seconds, above which a write counts as slow and halves the window. It is well below the timeout."""
 
 THROTTLED: Final = frozenset((("fs", "store"), ("fs", "write"), ("db", "commit"), ("db", "commits"), ("db", "run")))
-"""Calls that wait for their turn: those that write, and wait for no other call."""
+"""The ``(service, function)`` pairs that the write window limits: the writes that do not wait for another call."""
 
 
 class Window:
-    """Of one connection."""
+    """Limits the writes that one connection has in flight.
+
+    The limit grows while replies are fast and halves when they are slow.
+    """
 
     def __init__(self) -> None:
         self.size = float(FIRST)
@@ -42,28 +49,28 @@ class Window:
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[None]:
-        """While one write is under way."""
+        """Wait for a free slot in the window and hold it during the block. The block's duration adjusts the window."""
         if self.under_way >= self.size or self._waiting:
             await self._wait()
         else:
             self.under_way += 1
         loop = asyncio.get_running_loop()
-        begun_s = loop.time()
+        start_s = loop.time()
         try:
             yield
         finally:
             self.under_way -= 1
-            self._learn(begun_s, loop.time())
+            self._learn(start_s, loop.time())
             self._admit()
 
     async def _wait(self) -> None:
-        """Until :meth:`_admit` has counted this one."""
+        """Wait in the queue until :meth:`_admit` gives this write a slot."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(future)
         try:
             await future
         except asyncio.CancelledError:
-            if future.done() and not future.cancelled():  # it had its turn already
+            if future.done() and not future.cancelled():  # It was already given a slot.
                 self.under_way -= 1
                 self._admit()
             raise
@@ -71,7 +78,7 @@ class Window:
     def _learn(self, begun_s: float, now_s: float) -> None:
         if now_s - begun_s <= SLOW_S:
             self.size = min(self.size + (1.0 / self.size if self._was_cut else 1.0), MOST)
-        elif begun_s > self._cut_s:  # what was under way at the last cut says nothing of the size since
+        elif begun_s > self._cut_s:  # Writes that started before the last decrease say nothing about the current size.
             self.size = max(min(self.size, self.under_way + 1) / 2, LEAST)
             self._cut_s, self._was_cut = now_s, True
 

@@ -1,6 +1,6 @@
-"""How the content of a file reaches the cluster: in one call, in pieces, or together with other small files.
+"""Uploads file content to the cluster: in one request, streamed in blocks, or batched with other small files.
 
-Each write has a number of its own. A client may therefore send it to one node after the other, and it happens once.
+Each write has a unique request id, so a client can retry it at other nodes and it still takes effect at most once.
 """
 
 from __future__ import annotations
@@ -27,22 +27,22 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import RequestId
 
 UPLOAD_ATTEMPTS_MAX: Final = 4
-"""Nodes that an upload is begun at, when those before were lost in the middle of it."""
+"""The maximum number of nodes at which an upload is attempted, when nodes fail during it."""
 
 LOGS_MAX: Final = 4096
-"""Directories of which a client remembers the log."""
+"""The maximum number of directories for which a client caches the log that commits their writes."""
 
 Header = dict[str, Any]
-"""``path``, ``name``, ``type``, ``size``, ``version``, ... of a file or directory."""
+"""The metadata of a file or directory: ``path``, ``name``, ``type``, ``size``, ``version``, ..."""
 
 
 def stored_path(path: str) -> str:
-    """As the cluster stores it: see :mod:`gostore.core.names`."""
+    """Return a path in the escaped form in which the cluster stores it. See :mod:`gostore.core.names`."""
     return names.from_text(path) if isinstance(path, str) else path
 
 
 def write_options(**given: Any) -> dict[str, Any]:
-    """What is set, under the names of the remote functions."""
+    """Return the write options in the form that the remote functions take, omitting those that are None or empty."""
     if modified.NEAR in given:
         given |= modified.pack(given.pop(modified.NEAR))
     return {name: value for name, value in given.items() if value is not None and value != ""}
@@ -50,7 +50,10 @@ def write_options(**given: Any) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class _FileWrite:
-    """A write as nodes are asked for it. ``place``: ``[offset, cut]`` of a part; None: the whole file."""
+    """The arguments of one write request.
+
+    ``place`` is ``[offset, truncate]`` for a partial write, or None to replace the whole file.
+    """
 
     path: str
     type: str
@@ -63,21 +66,21 @@ class _FileWrite:
 
 
 class FileWriter:
-    """Sends the content of files to any node of the cluster."""
+    """Uploads the content of files to the cluster, failing over between nodes."""
 
     def __init__(self, connection: Callable[[], Connection]) -> None:
         self._connection = connection
         self._logs: OrderedDict[str, int] = OrderedDict()
-        """The logs that decide about writes in directories which are not where their path would have them."""
+        """The log that commits the writes in each directory, where a node has named another than the path implies."""
 
-    def _named(self, request: RequestId, path: str) -> list[Any]:
-        """A request as nodes get it: with the log that decides about it, the same for all of its attempts."""
+    def _wire_request(self, request: RequestId, path: str) -> list[Any]:
+        """Return a request id in wire format, tagged with the log that decides the request in all its attempts."""
         client, number, settled_below = request
         return [f"{client}@{self._logs.get(path.rpartition('/')[0], '')}", number, settled_below]
 
-    def _learn(self, path: str, told: dict[str, Any]) -> None:
-        """A node may say which log takes the writes in the file's directory with less work."""
-        log = told.pop("log", None)
+    def _learn(self, path: str, reply: dict[str, Any]) -> None:
+        """Cache a reply's hint about the log that commits writes in the file's directory most cheaply."""
+        log = reply.pop("log", None)
         if log is not None:
             self._logs[path.rpartition("/")[0]] = log
             if len(self._logs) > LOGS_MAX:
@@ -86,15 +89,16 @@ class FileWriter:
     async def write(
         self, path: str, source: BinaryIO, type_: str, options: dict[str, Any], place: list[Any] | None, via: str | None
     ) -> Header:
-        """Write a file, or the part at ``place`` (offset, cut): in one call, or in pieces.
+        """Write a whole file, or the part given by ``place`` (``[offset, truncate]``), and return the new header.
 
-        The write has a number of its own, so it may be sent to one node after the other and happens once.
+        Small content is sent in one request, and larger content is streamed. The write has a unique request id, so it
+        takes effect at most once even if it is retried at other nodes.
         """
         first = await read_piece(source)
         rest = await read_piece(source, 1) if len(first) == PIECE_SIZE_BYTES else b""
         connection = self._connection()
         request = connection.file_requests.new()
-        write = _FileWrite(path, type_, options, place, self._named(request, path))
+        write = _FileWrite(path, type_, options, place, self._wire_request(request, path))
         try:
             if rest:
                 return await self._upload(connection, write, source, first + rest, via)
@@ -103,9 +107,9 @@ class FileWriter:
             connection.file_requests.settle(request)
 
     async def write_together(self, files: Sequence[SmallFile]) -> bool:
-        """Write small files of one directory at once. False: none was written, so write them one by one.
+        """Write small files of one directory in one batch. Return False if none was written; write them singly then.
 
-        As an upload, it takes as long as its node answers pings; then another node gets it.
+        Like a streamed upload, the request waits as long as its node replies to pings, and then fails over to another.
         """
         connection = self._connection()
         request = connection.file_requests.new()
@@ -114,23 +118,23 @@ class FileWriter:
             [stored_path(file.path), file.type, write_options(**file.attributes), len(file.data)] for file in files
         ]
         data = b"".join(file.data for file in files)
-        named = self._named(request, path)
-        doubt: GoStoreError | None = None
+        request_id = self._wire_request(request, path)
+        indefinite_error: GoStoreError | None = None
         try:
             for _ in range(UPLOAD_ATTEMPTS_MAX):
                 node = connection.pick()
                 ask = partial(connection.call_alive, node, "fs", "store_together", what=f"{files[0].path} and others")
                 try:
                     async with connection.window.turn():
-                        done = (await ask(described, named, doubt is not None, data=data)).value
-                        if isinstance(done, dict):
-                            self._learn(path, done)
-                        return done is not False
+                        result = (await ask(described, request_id, indefinite_error is not None, data=data)).value
+                        if isinstance(result, dict):
+                            self._learn(path, result)
+                        return result is not False
                 except (Timeout, Forgotten, Unreachable, Unavailable) as error:
-                    doubt = doubt if error.definite else error
+                    indefinite_error = indefinite_error if error.definite else error
                     connection.shun(node)
-            if doubt is not None:
-                raise doubt
+            if indefinite_error is not None:
+                raise indefinite_error
             return False
         finally:
             connection.file_requests.settle(request)
@@ -146,18 +150,18 @@ class FileWriter:
     async def _upload(
         self, connection: Connection, write: _FileWrite, source: BinaryIO, read: bytes, via: str | None
     ) -> Header:
-        """In pieces, all to one node. If that node fails, another one gets them all."""
+        """Stream the content to one node and commit it. If that node fails, restart the upload at another."""
         start = source.tell() - len(read) if source.seekable() else -1
-        doubt: GoStoreError | None = None
+        indefinite_error: GoStoreError | None = None
         for attempt in range(1, UPLOAD_ATTEMPTS_MAX + 1):
             last = attempt == UPLOAD_ATTEMPTS_MAX or start < 0
-            node, upload = await self._begin(connection, write, via, repeated=doubt is not None)
+            node, upload = await self._begin(connection, write, via, repeated=indefinite_error is not None)
             try:
                 await self._send_pieces(connection, node, upload, source, read, write.path)
             except (Timeout, Forgotten, Unreachable, Unavailable, NotFound) as error:
                 if last:
-                    if doubt is not None:
-                        raise doubt from error
+                    if indefinite_error is not None:
+                        raise indefinite_error from error
                     raise Unavailable(f"{write.path} was not written: {error.message}") from error
                 connection.shun(node)
             else:
@@ -167,7 +171,7 @@ class FileWriter:
                     if last:
                         raise
                     if not error.definite:
-                        doubt = error
+                        indefinite_error = error
                         connection.shun(node)
             source.seek(start)
             read = b""
@@ -176,10 +180,10 @@ class FileWriter:
     async def _begin(
         self, connection: Connection, write: _FileWrite, via: str | None, *, repeated: bool
     ) -> tuple[str, str]:
-        """The node that takes the content, and its name for the upload.
+        """Open an upload at some node, and return that node and the upload's id.
 
-        Nothing was sent yet: any node will do. Where there are too many uploads, this one waits for its turn, as other
-        calls do.
+        No content has been sent yet, so any node will do. If a node has too many uploads, the call backs off and
+        retries.
         """
         loop = asyncio.get_running_loop()
         deadline_s, pause_s, attempt = loop.time() + TIMEOUT_S, BACKOFF_S[0], 0
@@ -205,7 +209,7 @@ class FileWriter:
         size = 0
 
         async def add(piece: bytes = b"") -> None:
-            """Nothing, too, tells the node that this upload goes on."""
+            """Send the next block. An empty block only keeps the upload alive."""
             nonlocal size
             size = (await connection.call_alive(node, "fs", "append", upload, size, what=path, data=piece)).value
 
@@ -213,13 +217,13 @@ class FileWriter:
             piece = read or await read_piece(source)
             while piece:
                 await add(piece)
-                # A terminal's end should not have to be typed twice.
+                # Do not read again after a short block: a terminal would need a second end-of-file.
                 piece = await read_piece(source, idle=add) if len(piece) >= PIECE_SIZE_BYTES else b""
         except (Timeout, Unreachable):
-            raise  # the node aborts the upload when it has been idle for long enough
+            raise  # The node aborts the upload when its lease expires.
         except BaseException:
             try:
                 await asyncio.shield(connection.call_node(node, "fs", "abort", upload, timeout_s=1.0))
             except GoStoreError:
-                pass  # the node aborts it when it has been silent for long enough
+                pass  # The node aborts the upload anyway when its lease expires.
             raise

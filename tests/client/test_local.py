@@ -76,7 +76,7 @@ def test_a_pipe_below_a_tree_is_refused_at_once(tmp_path: Path) -> None:
     thread = threading.Thread(target=refused, daemon=True)  # else a fault would hang the tests
     thread.start()
     thread.join(20)
-    assert "no regular file" in str(errors)
+    assert "not a regular file" in str(errors)
 
 
 def test_a_mounted_file_gets_the_content(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -32,7 +32,7 @@ def usb_stick(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         taken[file.lower()] = None
         return ""
 
-    monkeypatch.setattr(spelling, "_try", attempt)
+    monkeypatch.setattr(spelling, "_probe_name", attempt)
     return tmp_path / "stick"
 
 
@@ -61,7 +61,7 @@ def test_a_disk_that_lists_a_name_in_other_letters_changes_none_in_the_cluster(
     cluster.fs.sync_down_sync("/one", usb_stick)
     os.rename(usb_stick / "Zoë", usb_stick / "zoë")
     os.rename(usb_stick / "zoë" / "Letter", usb_stick / "zoë" / "LETTER")
-    monkeypatch.setattr(spelling, "_is", lambda entry, name: True)
+    monkeypatch.setattr(spelling, "_is_same_file", lambda entry, name: True)
     told = cluster.fs.sync_up_sync(usb_stick, "/one", delete=True)
     assert (told["copied"], told["deleted"]) == (0, 0)
     assert names(cluster, "/one/Zoë") == ["Letter"]

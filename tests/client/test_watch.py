@@ -27,8 +27,8 @@ def world() -> Iterator[Testbed]:
 @pytest.mark.parametrize(
     ("what", "says"),
     [
-        ({}, "give either, not both"),
-        ({"key": "k", "prefix": "k"}, "give either, not both"),
+        ({}, "give exactly one of the two"),
+        ({"key": "k", "prefix": "k"}, "give exactly one of the two"),
         ({"key": 7}, "key = 7 is not a string"),
         ({"prefix": b"k"}, "prefix = b'k' is not a string"),
         ({"key": "k", "since": -1}, "expected a version"),
