@@ -1,8 +1,8 @@
-"""What belongs to a cluster object and ends with it: its zygote with all nodes, its connection, its directory.
+"""Cleans up the resources of a launched cluster: its zygote with all nodes, its connection and its directory.
 
-It ends in one of four ways. The cluster is stopped: everything is ended and awaited. The object becomes garbage: the
-same, in the background. The interpreter exits: the same, before it is gone. The interpreter is killed: nothing of this
-runs, and the zygote does it all (``gostore.launch.zygote``).
+There are four cases. If the cluster is stopped, everything is shut down and awaited. If the cluster object is
+garbage-collected, the same happens in the background. If the interpreter exits, an ``atexit`` handler does it. If the
+interpreter is killed, none of this code runs, and the zygote cleans up (:mod:`gostore.launch.zygote`).
 """
 
 from __future__ import annotations
@@ -18,11 +18,14 @@ from gostore.launch.control import Control
 from gostore.launch.place import Place
 
 AT_EXIT_TIMEOUT_S: Final = 20.0
-"""How long the interpreter's exit waits for the end of one cluster; then its zygote is killed, which ends the nodes."""
+"""How long the interpreter waits at exit for one cluster to shut down, before it kills the zygote and so the nodes."""
 
 
 class Belongings:
-    """What outlives the cluster object for as long as it takes to end it."""
+    """The resources of a launched cluster that need cleanup: its zygote, its connection and its directory.
+
+    They are kept apart from the cluster object, so that they can be released after it is garbage-collected.
+    """
 
     def __init__(self, place: Place, thread: ClientThread) -> None:
         self.place = place
@@ -35,20 +38,25 @@ class Belongings:
 
     @property
     def ended(self) -> bool:
-        """Whether the end has begun."""
+        """Whether the shutdown has started."""
         return self._ending is not None
 
     @property
     def ours(self) -> bool:
-        """False in a process that was forked from the owner: it has a copy, and no business with the cluster."""
+        """Whether this process owns the cluster. A forked child has a copy of this object, but must not stop the
+        cluster.
+        """
         return self.pid == os.getpid() and self.thread.usable
 
     async def end(self) -> None:
-        """End the processes, wait for them, close the connection and leave the place. On the client thread's loop."""
+        """Close the connection, stop the processes, wait for them and release the directory.
+
+        This must run on the client thread's loop.
+        """
         await asyncio.shield(self._begin_to_end())
 
     def drop(self) -> None:
-        """The cluster object is garbage: end without waiting. From any thread, also in the middle of anything."""
+        """Start the shutdown without waiting. This is the cluster object's finalizer, so it is safe in any thread."""
         if not self.ended and self.ours:
             self.thread.loop.call_soon_threadsafe(self._begin_to_end)
 
@@ -74,7 +82,7 @@ _LIVE: dict[int, Belongings] = {}
 
 
 def _end_all() -> None:
-    """At the interpreter's exit: no process outlives it. (When it is killed, the zygotes see to that.)"""
+    """Shut down all clusters at interpreter exit. (If the interpreter is killed, their zygotes do this.)"""
     for belongings in list(_LIVE.values()):
         if belongings.ours:
             future = asyncio.run_coroutine_threadsafe(belongings.end(), belongings.thread.loop)

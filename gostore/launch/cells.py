@@ -1,9 +1,9 @@
-"""A notebook cell that is run again replaces the clusters that it launched before.
+"""Stops the clusters that a notebook cell launched earlier when the cell is run again.
 
-The name that the cell binds then means the new cluster, but the former one may still be held by its view, which stays
-in a corner of the notebook, or by IPython's history of outputs; its processes would run until the kernel ends. So when
-a cell has launched clusters again, those of its earlier runs are stopped, unless a variable still refers to them (a
-cell may well append each to a list).
+After a rerun, the cell's variable refers to the new cluster. The old one may still be referenced by its view or by
+IPython's output history, so its processes would run until the kernel exits. When a cell launches a cluster again, those
+of its earlier runs are therefore stopped, unless a variable still refers to them (a cell may append each cluster to a
+list, for example).
 """
 
 from __future__ import annotations
@@ -25,41 +25,42 @@ _HISTORY = ("In", "Out", "exit", "quit", "get_ipython")
 
 
 class Cells:
-    """The clusters that the cells of one notebook have launched."""
+    """Tracks which notebook cell launched which clusters, in order to stop those that a rerun replaces."""
 
     def __init__(self, shell: Any) -> None:
         self._shell = shell
         self._launched: dict[Any, list[tuple[int, weakref.ref[Processes]]]] = {}
         self._ending: dict[asyncio.Task[None], None] = {}
         self._run = 0
-        """Cells that were run since the first launch."""
+        """The number of cell executions since the first launch. It identifies the current execution."""
         shell.events.register("post_run_cell", lambda _: self.end_replaced())
 
     def _cell(self) -> Any:
-        """What stays the same when the running cell is run again: its id, or its text if the front end gives none."""
+        """Return a key that identifies the running cell across reruns: its id, or its source if it has no id."""
         get_parent = getattr(self._shell, "get_parent", None)
-        found = (get_parent() or {}).get("metadata", {}).get("cellId") if get_parent is not None else None
-        return found or self._shell.user_ns.get("In", [""])[-1]
+        cell_id = (get_parent() or {}).get("metadata", {}).get("cellId") if get_parent is not None else None
+        return cell_id or self._shell.user_ns.get("In", [""])[-1]
 
     def _earlier(self, cell: Any) -> list[Processes]:
-        """Clusters that earlier runs of this cell launched, and that run still."""
-        found = [reference() for run, reference in self._launched.get(cell, ()) if run != self._run]
-        return [cluster for cluster in found if cluster is not None and not cluster._belongings.ended]
+        """Return the clusters that earlier runs of this cell launched and that are still running."""
+        clusters = [reference() for run, reference in self._launched.get(cell, ()) if run != self._run]
+        return [cluster for cluster in clusters if cluster is not None and not cluster._belongings.ended]
 
     def make_room(self, path: str | os.PathLike[str] | None) -> None:
-        """The directory that the cell is about to use again is given up by its earlier run."""
+        """Stop any cluster in ``path`` that an earlier run of this cell launched, to free the directory."""
         if path is not None:
             for cluster in self._earlier(self._cell()):
                 if cluster._place.root == Path(path).absolute():
                     cluster.stop_sync()
 
     def launched(self, cluster: Processes) -> None:
+        """Record that the running cell has launched this cluster."""
         runs = self._launched.setdefault(self._cell(), [])
         runs[:] = [entry for entry in runs if entry[1]() is not None]
         runs.append((self._run, weakref.ref(cluster)))
 
     def end_replaced(self) -> None:
-        """The running cell is done: end what it has replaced, without waiting."""
+        """After a cell has run, stop the clusters that it replaced, without waiting."""
         cell = self._cell()
         if any(run == self._run for run, _ in self._launched.get(cell, ())):
             for cluster in self._earlier(cell):
@@ -74,7 +75,7 @@ class Cells:
 
 
 def _is_named(thing: object, names: Mapping[str, Any]) -> bool:
-    """Whether a variable is this thing, or holds it: in a container, or as an attribute."""
+    """Return whether a notebook variable refers to the object, directly or as an item or attribute of its value."""
     for name, value in list(names.items()):
         if name.startswith("_") or name in _HISTORY:
             continue
@@ -83,7 +84,8 @@ def _is_named(thing: object, names: Mapping[str, Any]) -> bool:
             held = value.values()
         elif isinstance(value, list | tuple | set | frozenset):
             held = value
-        elif not isinstance(value, type) and type(value).__module__ == "__main__":  # of a class of the notebook
+        # An instance of a class that the notebook defines.
+        elif not isinstance(value, type) and type(value).__module__ == "__main__":
             held = getattr(value, "__dict__", {}).values()
         if value is thing or any(item is thing for item in held):
             return True
@@ -94,7 +96,7 @@ _cells: Cells | None = None
 
 
 def cells() -> Cells | None:
-    """Of the notebook that this process is the kernel of; None when it is none."""
+    """Return the cluster tracker of this process's notebook, or None if the process does not run IPython."""
     global _cells  # noqa: PLW0603 - a process has one notebook
     shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
     if shell is None:

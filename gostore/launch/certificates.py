@@ -1,7 +1,8 @@
-"""The system's certificates are read when they are first needed, not when nodes start.
+"""Defers loading the system's CA certificates until their first use, so that nodes start faster.
 
-aiohttp makes contexts for clients of HTTPS while it is imported. A node serves HTTP and needs none, yet to read 140
-certificates takes a sixth of the time of its imports. User code in a node may still be such a client.
+aiohttp creates TLS client contexts at import time. A node serves plain HTTP and needs none, yet loading 140
+certificates takes a sixth of its import time. User code in a node may still make HTTPS requests, so the certificates
+must remain available.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Any
 
 
 class _Unread(ssl.SSLContext):
-    """A context without its certificates: it reads them, and becomes a usual one, as soon as it is used."""
+    """An ``SSLContext`` that loads the default certificates on first use and then turns into an ordinary context."""
 
     def _read(self) -> ssl.SSLContext:
         self.__class__ = ssl.SSLContext  # type: ignore[assignment]
@@ -29,7 +30,7 @@ class _Unread(ssl.SSLContext):
 
 @contextmanager
 def read_later() -> Iterator[None]:
-    """Contexts that are made meanwhile read the system's certificates at their first use."""
+    """Make the SSL contexts that are created within the block load the system's certificates lazily."""
 
     def load_later(self: ssl.SSLContext, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH) -> None:
         if type(self) is ssl.SSLContext and purpose is ssl.Purpose.SERVER_AUTH:

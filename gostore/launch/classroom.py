@@ -1,9 +1,9 @@
-"""A class is the cluster: the teacher runs ``gs.classroom()``, and its code lets every student's notebook add a node.
+"""Classroom clusters: the teacher runs ``gs.classroom()``, and each student's notebook adds a node with a join code.
 
-The teacher's notebook runs the first nodes, the *anchors*. They keep a majority of the copies of everything
-(``gostore.cluster.anchored``) and they are the masters, so all students may close their laptops at the same moment and
-nothing that was stored is lost. A student's node belongs to the student's notebook (``gostore.launch.seat``) and ends
-with it.
+The teacher's notebook runs the first nodes, called *anchors*. They hold a majority of the replicas of all data
+(:mod:`gostore.cluster.anchored`) and form the masters' group, so no stored data is lost even if all students close
+their laptops at once. A student's node belongs to the student's notebook (:mod:`gostore.launch.seat`) and exits with
+it.
 """
 
 from __future__ import annotations
@@ -31,16 +31,21 @@ from gostore.testbed.transport import tell_links
 CLUSTER: Final = "classroom"
 ANCHORS: Final = 3
 SETTINGS: Final[Mapping[str, Any]] = {"cls": {"masters_max": 3, "seat_timeout_s": 86_400.0}}
-"""Of every node of a class. The masters stay the teacher's, also when one of them is down for a while."""
+"""The settings of every classroom node. They keep the teacher's nodes as the masters, even if one is down for a while.
+"""
 
 
 def new_secret() -> str:
-    """79 random bits that can be typed."""
+    """Generate a cluster secret with 79 random bits, as four groups of four characters that are easy to type."""
     return "-".join("".join(secrets.choice(LETTERS) for _ in range(4)) for _ in range(4))
 
 
 class ClassroomFaults(AttachedFaults):
-    """The teacher's own nodes can suffer everything; those of students can be cut off, and end with their notebooks."""
+    """Fault injection for a classroom cluster.
+
+    The teacher's nodes can be killed, paused and restarted. Students' nodes run elsewhere, so they are subject only to
+    network faults.
+    """
 
     def __init__(self, room: Classroom, here: ProcessCluster) -> None:
         super().__init__(room, room._answers)
@@ -71,9 +76,10 @@ class ClassroomFaults(AttachedFaults):
 
 
 class Classroom(AttachedCluster):
-    """See :func:`classroom`. ``code`` is what students give to ``gs.join``.
+    """The teacher's handle for a classroom cluster. :func:`classroom` creates it.
 
-    ``short_code`` is as good, for as long as this classroom runs; empty if there is none.
+    ``code`` is the join code that students pass to ``gs.join``. ``short_code`` is a shorter alternative that is valid
+    while this classroom runs, or empty if there is none.
     """
 
     world = "classroom"
@@ -90,7 +96,7 @@ class Classroom(AttachedCluster):
 
     @classmethod
     async def open(cls, here: ProcessCluster) -> Classroom:
-        """Start the teacher's nodes, and follow them and all who join."""
+        """Start the teacher's nodes, and return a classroom that collects their events and those of nodes that join."""
         await here.start()
         members = {process.name: process.address for process in here._processes.values()}
         connection = Connection(
@@ -108,12 +114,15 @@ class Classroom(AttachedCluster):
             raise
 
     async def _invite(self) -> None:
-        """Listen for those who have the short code; without the package for it, or a port, the long one is shown."""
+        """Start the server that exchanges the short code for the long one.
+
+        If the package spake2 or a port is not available, only the long code is offered.
+        """
         with contextlib.suppress(ImportError, OSError):
             import spake2  # noqa: F401
 
-            found = await self._invitation.open(next(iter(self._here._processes.values())).host)
-            self.short_code = str(Code.read(found)._replace(host=Code.read(self.code).host))
+            local_code = await self._invitation.open(next(iter(self._here._processes.values())).host)
+            self.short_code = str(Code.read(local_code)._replace(host=Code.read(self.code).host))
 
     async def _shut_down(self) -> None:
         connection = self._connection
@@ -134,7 +143,7 @@ class Classroom(AttachedCluster):
         if name in self._here.nodes:
             await self._here._forget_node(name)
 
-    # what a testbed asks
+    # the testbed interface
 
     def _answers(self, name: str) -> bool:
         return self.life_of(name).answers
@@ -172,29 +181,36 @@ def classroom(
     host: str = LOOPBACK[0],
     shards: int | None = None,
 ) -> Classroom:
-    """A cluster that students join from their own notebooks with ``gs.join(code)``. It runs when this returns.
+    """Start a cluster that students join from their own notebooks with ``gs.join(code)``, and return it running.
 
-    ``nodes``: how many the teacher's notebook runs itself, from 3 on; they keep a majority of the copies
-    of everything. ``path``: a directory that keeps the data; started there again, the classroom has its former code.
-    ``host``: ``"0.0.0.0"`` lets students join from other computers, where the network allows it; by default they join
-    on this one, as on a JupyterHub. ``shards``: of a new classroom, 16 by default; fewer make less work for a busy
-    computer, more spread over a large class. The result has all that ``gs.launch`` gives: ``view()``, ``fs``, ``db``,
-    ``faults``, ``events``, and ``stop_sync()``.
+    ``nodes``: the number of nodes that the teacher's notebook runs, at least 3; they hold a majority of the replicas of
+    all data. ``path``: a directory that keeps the data; a classroom that is restarted there keeps its code. ``host``:
+    ``"0.0.0.0"`` lets students join from other computers, where the network allows it; by default they can join only on
+    this one, as on a JupyterHub. ``shards``: the number of shards of a new classroom, 16 by default; fewer reduce the
+    load on a busy computer, and more spread the data over a large class.
 
-    Raises :class:`~gostore.core.errors.ConfigError`.
+    The result has the same interface as that of ``gs.launch``: ``view()``, ``fs``, ``db``, ``faults``, ``events`` and
+    ``stop_sync()``. Raises :class:`~gostore.core.errors.ConfigError`.
     """
     from gostore.launch import launch
 
     if type(nodes) is not int or nodes < ANCHORS:
-        raise ConfigError(f"nodes = {nodes!r}: expected a number from {ANCHORS} on, so that one of them may be killed")
+        raise ConfigError(f"nodes = {nodes!r}: expected at least {ANCHORS}, so that the class survives the loss of one")
     record = read_record(Path(path)) if path is not None else None
-    chosen: dict[str, Any] = {} if shards is None else {"db": {"shards": shards}}
+    shard_settings: dict[str, Any] = {} if shards is None else {"db": {"shards": shards}}
     if record is None:
-        here = launch(
-            nodes, path=path, name=CLUSTER, secret=new_secret(), placement=AnchoredRing, host=host, **SETTINGS, **chosen
+        teacher_nodes = launch(
+            nodes,
+            path=path,
+            name=CLUSTER,
+            secret=new_secret(),
+            placement=AnchoredRing,
+            host=host,
+            **SETTINGS,
+            **shard_settings,
         )
     elif record["cluster"] == CLUSTER:
-        here = launch(path=path, host=host, **chosen)
+        teacher_nodes = launch(path=path, host=host, **shard_settings)
     else:
-        raise ConfigError(f"path = {str(path)!r}: it holds a cluster that is no classroom; use another directory")
-    return client_thread().run_sync(Classroom.open(here))
+        raise ConfigError(f"path = {str(path)!r}: it holds a cluster that is not a classroom; use another directory")
+    return client_thread().run_sync(Classroom.open(teacher_nodes))

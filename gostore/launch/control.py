@@ -1,4 +1,4 @@
-"""The client's end of the zygote: requests, answers and events over its two pipes."""
+"""The client side of the zygote's protocol: sends requests, and receives replies and events, over two pipes."""
 
 from __future__ import annotations
 
@@ -13,13 +13,16 @@ from typing import Any
 from gostore.core.errors import GoStoreError, Unavailable, error_from_wire
 
 REQUEST_TIMEOUT_S = 30.0
-"""An answer takes milliseconds, but for the first one, which comes after all imports."""
+"""The timeout of a request to the zygote. Replies take milliseconds, except the first, which waits for all imports."""
 
 END_TIMEOUT_S = 15.0
-"""The zygote waits this long for children that are stuck in the kernel, and removes their data; then it is killed."""
+"""How long the zygote may take to shut down before it is killed, in seconds.
+
+It needs this time to wait for children that are stuck in the kernel, and to remove their data.
+"""
 
 LINE_SIZE_BYTES_MAX = 1024 * 1024
-"""No answer of the zygote is longer."""
+"""The maximum length of one line (a reply or an event) from the zygote."""
 
 LOG_TAIL_LINES = 15
 
@@ -27,7 +30,10 @@ OnEvent = Callable[[dict[str, Any]], None]
 
 
 class Control:
-    """Speaks to one zygote, on the client thread's loop. ``on_event`` gets its events, in order."""
+    """The client of one zygote (the fork server of a cluster). It runs on the client thread's loop.
+
+    ``on_event`` is called with each of the zygote's events, in order.
+    """
 
     def __init__(self, process: subprocess.Popen[bytes], log: Path, on_event: OnEvent) -> None:
         self._process = process
@@ -41,21 +47,28 @@ class Control:
         self._closed = False
 
     async def open(self) -> None:
-        """Connect the pipes. Raises :class:`Unavailable` with the zygote's own words when it did not come up."""
+        """Connect to the zygote's pipes and start reading its output."""
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader(limit=LINE_SIZE_BYTES_MAX)
         output, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), self._process.stdout)
         self._input, _ = await loop.connect_write_pipe(asyncio.BaseProtocol, self._process.stdin)
         self._reading = loop.create_task(self._read(reader, output), name="zygote")
-        if self._closed:  # the owner was collected meanwhile
+        if self._closed:  # The cluster object was garbage-collected meanwhile.
             self.close()
 
     async def hello(self, timeout_s: float = REQUEST_TIMEOUT_S) -> None:
-        """Wait until it has imported the node and takes requests; no less than for any other answer."""
+        """Wait until the zygote has finished its imports and accepts requests, for at least :data:`REQUEST_TIMEOUT_S`.
+
+        Raises :class:`Unavailable`, with the end of the zygote's log, if it does not come up.
+        """
         await self._within(self._hello, max(timeout_s, REQUEST_TIMEOUT_S))
 
     async def request(self, do: str, **arguments: Any) -> dict[str, Any]:
-        """Raises what the zygote answers, and :class:`Unavailable` when it is gone or, indefinite, does not answer."""
+        """Send the command ``do`` to the zygote and return its reply.
+
+        Raises the error that the zygote reports, or :class:`Unavailable` if the zygote has exited or (indefinite) does
+        not reply.
+        """
         if self._input is None or self._closed or self._reading is None or self._reading.done():
             raise self._gone()
         self._last_id += 1
@@ -75,13 +88,13 @@ class Control:
             async with asyncio.timeout(timeout_s):
                 return await asyncio.shield(future)
         except TimeoutError:
-            what = f"the launcher does not answer after {timeout_s:.0f} s{self.log_tail()}"
-            raise Unavailable(what, definite=False) from None
+            message = f"the launcher does not answer after {timeout_s:.0f} s{self.log_tail()}"
+            raise Unavailable(message, definite=False) from None
 
     def close(self) -> None:
-        """End the zygote and its children, without waiting.
+        """Make the zygote and its children terminate, without waiting.
 
-        The end of its input would do, but a fork of this process may hold the pipe open.
+        Closing its input is not enough, because a fork of this process may hold the pipe open.
         """
         self._closed = True
         self._process.terminate()
@@ -89,7 +102,7 @@ class Control:
             self._input.close()
 
     async def ended(self) -> None:
-        """Wait until the zygote has ended and was waited for; it ends its children before. Kills it in the end."""
+        """Terminate the zygote, which kills its children first, and reap it. It is killed if it takes too long."""
         self.close()
         if self._reading is not None:
             try:
@@ -103,7 +116,7 @@ class Control:
         await self._reap()
 
     async def _reap(self) -> None:
-        # Its output has ended, so it is about to exit: this takes no more than a few turns.
+        # Its output is closed, so it is about to exit and a few polls are enough.
         deadline = asyncio.get_running_loop().time() + END_TIMEOUT_S
         while self._process.poll() is None:
             if asyncio.get_running_loop().time() > deadline:
@@ -115,7 +128,7 @@ class Control:
             while line := await reader.readline():
                 self._take(json.loads(line))
         except (OSError, ValueError):
-            pass  # cut off in the middle of a line: it was killed
+            pass  # The zygote was killed in the middle of a line.
         finally:
             output.close()
             if self._input is not None:
@@ -124,7 +137,7 @@ class Control:
         for future in (*self._waiting.values(), self._hello):
             if not future.done():
                 future.set_exception(self._gone())
-                future.exception()  # there may be no waiting call
+                future.exception()  # Mark it as retrieved: no call may be waiting.
         self._on_event({"event": "gone", "expected": self._closed})
 
     def _take(self, message: dict[str, Any]) -> None:
@@ -148,7 +161,7 @@ class Control:
 
 
 def tail(file: Path, lines: int) -> list[str]:
-    """The last lines of a text file; none when it cannot be read."""
+    """Return the last lines of a text file, or an empty list if it cannot be read."""
     try:
         with open(file, encoding="utf-8", errors="replace") as text:
             return [line.rstrip("\n") for line in deque(text, maxlen=lines)]

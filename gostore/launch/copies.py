@@ -1,9 +1,9 @@
-"""Two directories, two clusters: a copy of a cluster's directory gets a secret of its own.
+"""Gives a copy of a cluster's directory a new secret, so that it becomes a separate cluster.
 
-A copy has everything by which nodes know each other: names, secret, and the addresses of the others. Started beside the
-original, its nodes would take those of the original for their own. So the record of a cluster says in which place it
-was written (``gostore.recovery.copies``). A copy is a cluster of its own, with a new secret, and neither hears the
-other.
+A copy contains everything by which nodes recognize each other: names, secret and addresses. If it ran at the same time
+as the cluster it was copied from, the two sets of nodes would mistake each other for peers. ``cluster.json`` therefore
+records the identity of the directory in which it was written (:mod:`gostore.recovery.copies`). A copy gets a new
+secret, so that neither cluster accepts the other's messages.
 """
 
 from __future__ import annotations
@@ -23,18 +23,19 @@ _log = logging.getLogger("gostore.launch")
 
 
 def settle_secret(root: Path, record: Mapping[str, Any], given: str | None) -> tuple[str, list[str]]:
-    """The secret for the cluster of this record, and the marks of those that are of other clusters.
+    """Choose the secret of an existing cluster, generating a new one if its directory is a copy.
 
-    ``given``: the caller's. Raises :class:`ConfigError` when that one is the secret of the cluster that was copied.
+    Returns the secret, and the fingerprints of the secrets of the clusters from which it was copied. ``given`` is the
+    secret that the caller passed, if any. Raises :class:`ConfigError` if that is one of those secrets.
     """
-    known, foreign = str(record["secret"]), list(record.get("foreign", ()))
-    # A record of before this rule does not say where it was written: it stays what it is.
+    recorded, foreign = str(record["secret"]), list(record.get("foreign", ()))
+    # A file of an earlier release does not record its directory, so it never counts as a copy.
     copied = is_copy(root, record.get("place"))
     if copied:
         for name in record["nodes"]:
             adopt(root / name)
-        foreign.append(_mark(known))
-    if given is not None and _mark(given) in foreign:
+        foreign.append(_fingerprint(recorded))
+    if given is not None and _fingerprint(given) in foreign:
         raise ConfigError(
             f"secret: {root} is a copy of a cluster that uses the same secret, so their nodes would talk to "
             "each other; leave out the secret (the copy then gets a new one) or give another one"
@@ -42,14 +43,14 @@ def settle_secret(root: Path, record: Mapping[str, Any], given: str | None) -> t
     if given is not None:
         return given, foreign
     if not copied:
-        return known, foreign
+        return recorded, foreign
     _log.warning(
         "%s is a copy of another cluster's directory, or was moved to another file system: from now on it is a cluster "
         "of its own, with a new secret", root,
     )  # fmt: skip
-    recovery, token = fence.id_of(known), secrets.token_hex(16)
+    recovery, token = fence.id_of(recorded), secrets.token_hex(16)
     return (token if recovery is None else fence.new_secret(recovery, token)), foreign
 
 
-def _mark(secret: str) -> str:
+def _fingerprint(secret: str) -> str:
     return hashlib.sha256(secret.encode()).hexdigest()[:16]

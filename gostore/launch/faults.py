@@ -1,4 +1,7 @@
-"""Faults of the process world: the network in the nodes' transports, processes by signals. Nothing needs privileges."""
+"""Fault injection for clusters of real processes, without special privileges.
+
+Network faults are applied in the nodes' transports, and process faults with signals.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,12 @@ from gostore.testbed.transport import TransportFaults
 if TYPE_CHECKING:
     from gostore.launch.processes import Processes
 
-# Optional for a new word: what to do instead.
+# Advice for the fault kinds that real processes do not support. An entry for a new kind is optional.
 _INSTEAD: Final = {
     "power_cut": "the kernel keeps what a killed process has written; kill() loses nothing that was written",
     "skew": "processes share this machine's clock",
     "slow_disk": "processes share this machine's disk",
-    "busy": "run other programs beside it",
+    "busy": "run other programs at the same time",
     "full_disk": "processes share this machine's disk",
     "copy_disks": "copy the cluster's directory yourself, and launch the copy",
     "corrupt": "change the files of a killed node yourself, below the cluster's path",
@@ -24,7 +27,7 @@ _INSTEAD: Final = {
 
 
 class ProcessFaults(TransportFaults):
-    """See :class:`~gostore.faults.Faults`."""
+    """Injects faults into a cluster of real processes. :class:`~gostore.faults.Faults` documents the methods."""
 
     def __init__(self, cluster: Processes) -> None:
         super().__init__(cluster, cluster._answers)
@@ -32,13 +35,13 @@ class ProcessFaults(TransportFaults):
 
     def _why_not(self, kind: str) -> str:
         instead = f" ({_INSTEAD[kind]})" if kind in _INSTEAD else ""
-        return f"a cluster of processes cannot do that{instead}; the simulated world can"
+        return f"a cluster of processes cannot do that{instead}; a simulated cluster can"
 
     def _check(self, word: str, name: str) -> None:
         life = self._cluster.life_of(name)
         fits = {"kill": life.alive, "pause": life is Life.RUNNING, "resume": life is Life.PAUSED}
         if not fits.get(word, True):
-            raise BadRequest(f"{word} does not fit: {name} {self._cluster.why_ended(name)}")
+            raise BadRequest(f"{word} is not possible: {name} {self._cluster.why_ended(name)}")
 
     async def _kill(self, name: str) -> None:
         await self._cluster._kill_node(name)

@@ -1,11 +1,13 @@
-"""A code that is short enough to type: a class exchanges it for the real one, which holds a secret of 79 bits.
+"""Classroom join codes, and the exchange of a short code for the long one, which contains a secret of 79 bits.
 
-Its four letters are a password that both sides prove to each other with SPAKE2 (Abdalla and Pointcheval 2005, as the
-package spake2 has it; the transcript of RFC 9382 differs), and neither ever sends. What passes over the network allows
-no guess, so that a stranger has to ask the teacher's notebook, and one question tests one guess.
-A question counts from the moment when the sealed answer leaves, as nothing can be tested before. After ``WRONG_MAX``
-wrong ones in all the teacher's notebook answers no more, and students need the long code: of 810,000 short codes, a
-stranger finds the right one in one class of 16,000.
+The short code's four characters are a password that both sides prove to each other, without sending it, with the
+password-authenticated key exchange SPAKE2 (Abdalla and Pointcheval 2005, as implemented by the package spake2; the
+transcript of RFC 9382 differs). Recorded traffic allows no offline guessing, so an attacker must contact the teacher's
+notebook, and each exchange tests one guess.
+
+An exchange counts as a guess once the encrypted reply is sent, because nothing can be tested earlier. After
+``WRONG_MAX`` wrong guesses in total, the teacher's notebook stops replying, and students need the long code. With about
+920,000 short codes, an attacker succeeds in about one class of 18,000.
 """
 
 from __future__ import annotations
@@ -22,16 +24,20 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from gostore.core.errors import BadRequest, Unauthorized, Unreachable
 
 LETTERS: Final = "23456789abcdefghjkmnpqrstuvwxyz"
-"""Without those that are mistaken for others when they are read from a projector."""
+"""The alphabet of join codes. It omits characters that are easily confused when read from a projector."""
 LETTERS_COUNT: Final = 4
 WRONG_MAX: Final = 50
 GUESTS_MAX: Final = 8
-"""Exchanges at a time; a class that joins at the same moment waits a little."""
+"""The maximum number of concurrent code exchanges. If a whole class joins at once, the other students wait briefly."""
 TIMEOUT_S: Final = 20.0
 ACCEPT_TIMEOUT_S: Final = 90.0
-"""A whole class may ask at the same moment, and an answer takes a twentieth of a second."""
+"""The student's timeout for a code exchange. A whole class may queue, and each exchange takes about 50 ms to compute.
+"""
 ANSWER_S: Final = 0.25
-"""Answers leave at whole multiples of this after a question began, as the arithmetic takes its time by the letters."""
+"""The granularity of reply times in a code exchange, in seconds.
+
+A reply is delayed to a multiple of this, because the computation time depends on the password and would leak it.
+"""
 MESSAGE_SIZE_BYTES_MAX: Final = 1024
 NONCE_SIZE_BYTES: Final = 12
 SAID: Final = b"gostore classroom"
@@ -45,9 +51,9 @@ _CODE: Final = re.compile(
 
 
 class Code(NamedTuple):
-    """What a student needs to join: where one of the teacher's nodes is, and the secret of the class.
+    """A classroom join code: the address of one of the teacher's nodes, and the cluster's secret.
 
-    Of a short code: where the teacher's notebook is, and the letters that it wants to hear.
+    A short code instead holds the address of the teacher's :class:`Invitation` server and its four-character password.
     """
 
     host: str
@@ -59,85 +65,91 @@ class Code(NamedTuple):
         return len(self.secret) == LETTERS_COUNT
 
     def __str__(self) -> str:
-        place = f"{self.port}" if self.host in LOOPBACK[:1] else f"{self.host}:{self.port}"
-        return f"{place}-{self.secret}"
+        address = f"{self.port}" if self.host in LOOPBACK[:1] else f"{self.host}:{self.port}"
+        return f"{address}-{self.secret}"
 
     @classmethod
     def read(cls, text: Any) -> Code:
-        """Raises :class:`BadRequest`."""
-        found = _CODE.fullmatch(text.strip()) if isinstance(text, str) else None
-        if found is None or not 0 < int(found["port"]) < 65_536:
+        """Parse a code of the form ``[HOST:]PORT-SECRET``. Raises :class:`BadRequest` if it is malformed."""
+        match = _CODE.fullmatch(text.strip()) if isinstance(text, str) else None
+        if match is None or not 0 < int(match["port"]) < 65_536:
             raise BadRequest(
                 f"code = {text!r}: expected the code that gs.classroom() shows in the teacher's notebook, such as "
                 "'40123-k7q2'"
             )
-        code = cls((found["host"] or LOOPBACK[0]).strip("[]"), int(found["port"]), found["secret"])
+        code = cls((match["host"] or LOOPBACK[0]).strip("[]"), int(match["port"]), match["secret"])
         return code._replace(secret=code.secret.lower()) if code.is_short else code
 
 
 class Invitation:
-    """Gives the long code to those who know the short one. Runs on the loop that opens it."""
+    """A server that hands the long join code to clients that prove that they know the short one.
+
+    It runs on the event loop that opens it.
+    """
 
     def __init__(self, code: str) -> None:
         self._code = code
         self._letters = "".join(secrets.choice(LETTERS) for _ in range(LETTERS_COUNT))
         self._server: asyncio.Server | None = None
-        self._guests = asyncio.Semaphore(GUESTS_MAX)
-        self._meetings: dict[asyncio.Task[None], None] = {}
+        self._slots = asyncio.Semaphore(GUESTS_MAX)
+        self._exchanges: dict[asyncio.Task[None], None] = {}
         self.wrong = 0
-        """Exchanges that did not end with the right letters."""
+        """The number of exchanges that did not prove the right password, including those still in progress."""
 
     async def open(self, host: str) -> str:
-        """Listen, and return ``PORT-LETTERS``. Raises ``OSError``."""
-        self._server = await asyncio.start_server(self._meet, host, 0, limit=MESSAGE_SIZE_BYTES_MAX)
+        """Start listening on a free port, and return the short code ``PORT-LETTERS``. Raises ``OSError``."""
+        self._server = await asyncio.start_server(self._serve_client, host, 0, limit=MESSAGE_SIZE_BYTES_MAX)
         return f"{self._server.sockets[0].getsockname()[1]}-{self._letters}"
 
     async def close(self) -> None:
-        """Safe to call twice."""
+        """Stop the server and cancel the exchanges in progress. Calling it again has no effect."""
         server, self._server = self._server, None
         if server is not None:
             server.close()
-            meetings = list(self._meetings)
-            for meeting in meetings:
-                meeting.cancel()
-            await asyncio.gather(*meetings, return_exceptions=True)
+            tasks = list(self._exchanges)
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
             await server.wait_closed()
 
-    async def _meet(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_client(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
         assert task is not None
-        self._meetings[task] = None
+        self._exchanges[task] = None
         try:
-            async with self._guests:
+            async with self._slots:
                 async with asyncio.timeout(TIMEOUT_S):
                     await self._exchange(reader, writer)
         except (OSError, TimeoutError, ValueError, asyncio.IncompleteReadError):
-            pass  # whoever it was has gone, or does not speak this language
+            pass  # The client has disconnected, or does not speak this protocol.
         finally:
             await _close(writer)
-            del self._meetings[task]
+            del self._exchanges[task]
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         from spake2 import SPAKE2_B
 
         loop = asyncio.get_running_loop()
-        begun_s = loop.time()
+        start_s = loop.time()
         side = SPAKE2_B(self._letters.encode(), idA=SAID, idB=SAID)
-        # In another thread: the arithmetic would stop the cluster's own for a moment.
-        own = await asyncio.to_thread(side.start)
-        key = await asyncio.to_thread(_finished, side, await _receive(reader))
-        await asyncio.sleep(ANSWER_S - (loop.time() - begun_s) % ANSWER_S)
+        # Compute in another thread, so that the cluster's client thread is not blocked.
+        own_message = await asyncio.to_thread(side.start)
+        key = await asyncio.to_thread(_shared_key, side, await _receive(reader))
+        await asyncio.sleep(ANSWER_S - (loop.time() - start_s) % ANSWER_S)
         if self.wrong >= WRONG_MAX:
             return
-        self.wrong += 1  # until it is known to be right: questions at the same time count as well
-        await _send(writer, own)
-        await _send(writer, _sealed(key, self._code.encode()))
-        if _opened(key, await _receive(reader)) == THANKS:
+        self.wrong += 1  # Count it as wrong until proven right, so that concurrent guesses cannot exceed the limit.
+        await _send(writer, own_message)
+        await _send(writer, _encrypt(key, self._code.encode()))
+        if _decrypt(key, await _receive(reader)) == THANKS:
             self.wrong -= 1
 
 
 async def accept(code: Code) -> str:
-    """The long code for a short one. Raises :class:`Unauthorized` for wrong letters, and :class:`Unreachable`."""
+    """Exchange a short join code for the long one at the teacher's notebook, and return the long code.
+
+    Raises :class:`Unauthorized` for a wrong password, and :class:`Unreachable`.
+    """
     from spake2 import SPAKE2_A
 
     side = SPAKE2_A(code.secret.encode(), idA=SAID, idB=SAID)
@@ -146,11 +158,11 @@ async def accept(code: Code) -> str:
             reader, writer = await asyncio.open_connection(code.host, code.port, limit=MESSAGE_SIZE_BYTES_MAX)
             try:
                 await _send(writer, side.start())
-                key = _finished(side, await _receive(reader))
-                found = _opened(key, await _receive(reader))
-                if found is None:
+                key = _shared_key(side, await _receive(reader))
+                long_code = _decrypt(key, await _receive(reader))
+                if long_code is None:
                     raise Unauthorized(f"code = '{code.port}-{code.secret}': these are not the classroom's letters")
-                await _send(writer, _sealed(key, THANKS))
+                await _send(writer, _encrypt(key, THANKS))
             finally:
                 await _close(writer)
     except (asyncio.IncompleteReadError, ConnectionResetError, BrokenPipeError):
@@ -159,24 +171,24 @@ async def accept(code: Code) -> str:
         ) from None
     except (OSError, TimeoutError, ValueError) as error:
         raise Unreachable(f"nobody answers at {code.host}:{code.port}: {error or 'no answer in time'}") from None
-    return found.decode()
+    return long_code.decode()
 
 
-def _finished(side: Any, message: bytes) -> bytes:
-    """The common key. Raises ``ValueError`` for what is no message of SPAKE2."""
+def _shared_key(side: Any, message: bytes) -> bytes:
+    """Finish the SPAKE2 exchange and return the shared key. Raises ``ValueError`` for an invalid message."""
     try:
         key: bytes = side.finish(message)
-    except Exception as error:  # the package's errors have no class in common
-        raise ValueError(f"what came is no message of this exchange ({error or type(error).__name__})") from None
+    except Exception as error:  # The package's errors have no common base class.
+        raise ValueError(f"the reply is not a valid SPAKE2 message ({error or type(error).__name__})") from None
     return key
 
 
-def _sealed(key: bytes, text: bytes) -> bytes:
+def _encrypt(key: bytes, text: bytes) -> bytes:
     nonce = secrets.token_bytes(NONCE_SIZE_BYTES)
     return nonce + AESGCM(key).encrypt(nonce, text, SAID)
 
 
-def _opened(key: bytes, sealed: bytes) -> bytes | None:
+def _decrypt(key: bytes, sealed: bytes) -> bytes | None:
     try:
         return AESGCM(key).decrypt(sealed[:NONCE_SIZE_BYTES], sealed[NONCE_SIZE_BYTES:], SAID)
     except (InvalidTag, ValueError):
@@ -197,5 +209,5 @@ async def _send(writer: asyncio.StreamWriter, message: bytes) -> None:
 async def _receive(reader: asyncio.StreamReader) -> bytes:
     size = int.from_bytes(await reader.readexactly(2), "big")
     if size > MESSAGE_SIZE_BYTES_MAX:
-        raise ValueError(f"a message of {size} bytes")
+        raise ValueError(f"a message of {size} bytes is too long")
     return await reader.readexactly(size)

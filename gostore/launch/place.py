@@ -1,10 +1,12 @@
-"""Where a cluster lives: its directory, and the zygote that was started for it.
+"""The directory of a launched cluster: its layout, its lock, and the zygote that is started for it.
 
-<path>/cluster.json   see ``gostore.client.record``
-<path>/lock           held while it runs
-<path>/anchor         tells a copy of the directory (``gostore.recovery.copies``)
-<path>/zygote.log     what the launcher printed
-<path>/<node>/        the data of one node, and its node.log
+::
+
+    <path>/cluster.json   see gostore.client.record
+    <path>/lock           locked while the cluster runs
+    <path>/anchor         a marker file that detects copies of the directory (gostore.recovery.copies)
+    <path>/zygote.log     the zygote's output
+    <path>/<node>/        the data of one node, and its node.log
 """
 
 from __future__ import annotations
@@ -25,20 +27,23 @@ from gostore.system.private import check_owner, make_private
 RECORD = "cluster.json"
 
 FILES = ("anchor", RECORD, f"{RECORD}.new", "lock", "zygote.log")
-"""What lies beside the directories of the nodes, so no node can have such a name."""
+"""The files in a cluster's directory. Node directories are their siblings, so no node can have one of these names."""
 
 
 def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """The nodes that a cluster's directory holds: name -> what the record says.
+    """Return the entries of ``cluster.json`` for the nodes that are still members, by name.
 
-    Earlier releases recorded a new node also when its name was that of a file, so that it never started.
+    Nodes with a reserved file name are omitted too: earlier releases recorded them although they could not start.
     """
     nodes = record["nodes"].items()
     return {name: facts for name, facts in nodes if name not in FILES and not has_left(root / name)}
 
 
 class Place:
-    """A directory for one cluster, temporary without a path. :meth:`boot` comes first, before heavy imports."""
+    """The locked directory of one cluster, with its zygote process. Without a path, the directory is temporary.
+
+    Call :meth:`boot` before any slow imports, so that the zygote starts in parallel with them.
+    """
 
     def __init__(self, path: str | os.PathLike[str] | None, *, entry: str = NODE_ENTRY) -> None:
         self.temporary = path is None
@@ -58,7 +63,7 @@ class Place:
         return self._process
 
     def boot(self) -> None:
-        """Take the directory and start its zygote. Raises :class:`ConfigError` when it is in use or cannot be used."""
+        """Lock the directory and start its zygote. Raises :class:`ConfigError` if it is in use or not usable."""
         try:
             make_private("path", self.root)
             check_owner("path", self.root / RECORD)
@@ -70,23 +75,23 @@ class Place:
                 ) from None
             _TAKEN[id(self)] = self
             if self.temporary:
-                # systemd-tmpfiles removes what is old in /tmp, except directories that are locked.
+                # systemd-tmpfiles removes old entries of /tmp, but spares locked directories.
                 self._kept = _locked(self.root, os.O_RDONLY, fcntl.LOCK_SH)
             self._process = start_zygote(
                 self.zygote_log, entry=self._entry, remove=self.root if self.temporary else None
             )
         except OSError as error:
             self.leave()
-            if error.filename is None:  # it is not about the directory
+            if error.filename is None:  # The error comes from starting the process, not from the directory.
                 raise ConfigError(why_no_process(error)) from None
             raise ConfigError(
                 f"path = {str(self.root)!r}: {error.strerror}; expected a directory that can be read and written"
             ) from None
 
     def abandon(self) -> None:
-        """End a zygote that was never spoken to, and leave."""
+        """Kill a zygote that has not received any request yet, and release the directory."""
         if self._process is not None and self._process.stdin is not None and self._process.stdout is not None:
-            # It has no children yet, and may need seconds for its imports before it would notice anything else.
+            # It has no children yet, and its imports may keep it from reacting to a gentler request for seconds.
             self._process.kill()
             self._process.wait()
             self._process.stdin.close()
@@ -94,11 +99,11 @@ class Place:
         self.leave()
 
     def leave(self) -> None:
-        """Give the directory up, and remove it when it was temporary. May be called again."""
+        """Unlock the directory, and delete it if it is temporary. Calling it again does no harm."""
         _TAKEN.pop(id(self), None)
         for descriptor in (self._lock, self._kept):
             if descriptor >= 0:
-                fcntl.flock(descriptor, fcntl.LOCK_UN)  # a fork may still have a copy
+                fcntl.flock(descriptor, fcntl.LOCK_UN)  # Unlock explicitly: a fork may hold a copy.
         self._close()
         if self.temporary:
             import shutil
@@ -116,9 +121,9 @@ _TAKEN: dict[int, Place] = {}
 
 
 def _close_in_fork() -> None:
-    """A fork shares the locks: it would hold them as long as it lives, even after this process was killed."""
-    for place in _TAKEN.values():
-        place._close()
+    """Close the inherited locks in a forked child, which would otherwise hold them after this process is killed."""
+    for directory in _TAKEN.values():
+        directory._close()
     _TAKEN.clear()
 
 
@@ -126,7 +131,10 @@ os.register_at_fork(after_in_child=_close_in_fork)
 
 
 def _locked(path: Path, flags: int, how: int) -> int:
-    """A descriptor that holds a lock. Raises ``OSError``; a ``BlockingIOError`` when another process has it."""
+    """Open and lock a path, and return the descriptor.
+
+    Raises ``OSError``, in particular ``BlockingIOError`` if another process holds the lock.
+    """
     descriptor = os.open(path, flags, 0o600)
     try:
         fcntl.flock(descriptor, how | fcntl.LOCK_NB)
@@ -138,10 +146,10 @@ def _locked(path: Path, flags: int, how: int) -> int:
 
 
 def _temporary() -> Path:
-    """A new directory for this user alone. (``tempfile`` does the same, after importing a dozen modules.)"""
+    """Create a private temporary directory, without the dozen imports that ``tempfile`` would cost."""
     root = Path(os.environ.get("TMPDIR") or "/tmp", f"gostore-{os.urandom(8).hex()}")  # noqa: S108
     try:
         root.mkdir(mode=0o700)
     except OSError as error:
-        raise ConfigError(f"{root}: cannot be made: {error.strerror}; set TMPDIR, or give a path") from None
+        raise ConfigError(f"{root}: cannot be created: {error.strerror}; set TMPDIR, or give a path") from None
     return root

@@ -1,8 +1,8 @@
-"""A cluster of real processes: the testbed of the process world.
+"""The testbed backend that runs a cluster as real processes on this machine.
 
-The processes belong to a zygote (``gostore.launch.zygote``), which belongs to this process. What must end when the
-cluster object does, however that happens, is kept apart from it in a ``Belongings``: the object may be collected as
-garbage, the interpreter may exit, or be killed.
+The nodes are children of a zygote (:mod:`gostore.launch.zygote`), which is a child of this process. Resources that need
+cleanup are kept in a separate :class:`Belongings` object, because the cluster object may be garbage-collected, and the
+interpreter may exit or be killed.
 """
 
 from __future__ import annotations
@@ -42,15 +42,21 @@ NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 64
 
 EXIT_TIMEOUT_S: Final = 10.0
-"""If a killed process exists for longer than this, it is stuck in the kernel."""
+"""How long to wait for a killed process to exit, in seconds. One that takes longer is stuck in the kernel."""
 
 STOP_TIMEOUT_S: Final = 4.0
-"""Time for nodes to close their data, if these are kept. Then they are killed, which loses nothing acknowledged."""
+"""The grace period for nodes to close their files when a cluster with a persistent directory stops, in seconds.
+
+They are then killed, which loses no acknowledged write.
+"""
 
 
 @dataclass(slots=True)
 class Process:
-    """What the launcher knows of one node. ``settings``: its own, in addition to those of the cluster."""
+    """The launcher's record of one node's process: its address, state and exit status.
+
+    ``settings`` holds the node's own settings, which override those of the cluster.
+    """
 
     name: str
     host: str
@@ -59,7 +65,7 @@ class Process:
     life: Life = Life.STOPPED
     pid: int | None = None
     status: int | None = None
-    """Exit status of the latest process. A negative number is the signal that ended it."""
+    """The exit status of the node's latest process. A negative number is the signal that terminated it."""
     started: asyncio.Future[None] | None = None
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -69,7 +75,7 @@ class Process:
 
 
 class Processes(Cluster):
-    """A cluster of processes: starts, ends and restarts them, whatever they run."""
+    """The base class of clusters of real processes: starts, kills, pauses and restarts nodes, whatever they run."""
 
     world = "processes"
     faults: ProcessFaults
@@ -86,7 +92,11 @@ class Processes(Cluster):
         settings: Mapping[str, Any] | None = None,
         contacts: Mapping[str, tuple[str, ...]] | None = None,
     ) -> None:
-        """``contacts``: members (HOST:PORT) of another cluster, which these nodes join instead of founding one."""
+        """Plan the cluster without starting it.
+
+        ``contacts`` maps node names to members (HOST:PORT) of an existing cluster, which these nodes join instead of
+        bootstrapping a new one.
+        """
         thread = client_thread()
         super().__init__(name, thread)
         self._belongings = Belongings(place, thread)
@@ -103,10 +113,10 @@ class Processes(Cluster):
             thread.run_sync(self._belongings.end())
             raise
 
-    # which nodes there are, and their settings
+    # the nodes and their settings
 
     def _sources(self, policies: Mapping[str, type]) -> dict[str, Any]:
-        """The classes in the form that a node's configuration has. Raises :class:`PolicyError`."""
+        """Validate the policy classes and return them serialized for a node's settings. Raises :class:`PolicyError`."""
         return checked_policies(policies)
 
     def _plan(
@@ -122,37 +132,38 @@ class Processes(Cluster):
         self._foreign: list[str] = []
         if record is None:
             names = list(self._contacts) or [f"n{number + 1}" for number in range(nodes or NODES_DEFAULT)]
-            known: dict[str, Any] = {name: {} for name in names}
+            members: dict[str, Any] = {name: {} for name in names}
             self._settings: dict[str, Any] = {}
             self._secret = secret or secrets.token_hex(16)
         else:
-            known = members_in(self._place.root, record)
-            if nodes is not None and nodes != len(known):
+            members = members_in(self._place.root, record)
+            if nodes is not None and nodes != len(members):
                 raise ConfigError(
-                    f"nodes = {nodes}: {self._place.root} holds a cluster of {len(known)}; "
-                    f"start it with nodes = {len(known)} and use add_node()"
+                    f"nodes = {nodes}: {self._place.root} holds a cluster of {len(members)}; "
+                    f"start it with nodes = {len(members)} and use add_node()"
                 )
             self._settings = record["settings"]
             self._secret, self._foreign = settle_secret(self._place.root, record, secret)
             self.name = record["cluster"]
         self._settings = merged(self._settings, settings)
         sources = self._sources(policies)
-        self._settings = merged({"cls": {"expect": len(known)}, "policies": {}}, self._settings)
+        self._settings = merged({"cls": {"expect": len(members)}, "policies": {}}, self._settings)
         self._settings["policies"] |= sources
-        # Until all nodes were ready once, the first one may still have to found the cluster. It knows whether it did.
+        # Until all nodes have been ready once, the first node may still have to bootstrap the cluster. It knows whether
+        # it has done so.
         self._born = bool(self._contacts) or (record is not None and bool(record["born"]))
         # An existing cluster has its own policies. New ones are installed after the start.
         self._to_install = dict(policies) if record is not None else {}
-        for name, facts in known.items():
+        for name, facts in members.items():
             self._add_process(name, facts.get("settings", {}), facts.get("ports", {}))
-            config = self._config(name, ())  # find all mistakes in the settings before anything runs
+            config = self._config(name, ())  # Validate the settings before anything runs.
         if record is not None:
             self._check_shards(config.db.shards, record["shards"])
         # The number of shards never changes, even if the default does.
         self._settings = merged(self._settings, {"db": {"shards": config.db.shards}})
         # The record keeps the old settings until the nodes have started with the new ones, which may be wrong.
-        known_good = record["settings"] if record is not None and record["born"] else None
-        self._proven: dict[str, Any] = known_good or _without_services(self._settings)
+        last_good = record["settings"] if record is not None and record["born"] else None
+        self._proven: dict[str, Any] = last_good or _without_services(self._settings)
 
     @staticmethod
     def _check_shards(shards: int, born_with: int) -> None:
@@ -166,7 +177,7 @@ class Processes(Cluster):
         return process
 
     def _config(self, name: str, join: tuple[str, ...], *, new: bool = False) -> NodeConfig:
-        """The configuration of a node, with the ports that are bound for it. ``new``: no other node can know it yet."""
+        """Build a node's configuration, with the ports that are bound for it. ``new``: no other node knows it yet."""
         process = self._processes[name]
         values = merged(self._settings, process.settings)
         ports = process.ports
@@ -219,7 +230,7 @@ class Processes(Cluster):
         await self._wait_started(list(self._processes.values()))
 
     async def _convert_former(self) -> None:
-        """This policy had another format in earlier releases."""
+        """Migrate ``primary_backup`` data from the format of earlier releases."""
         from gostore.recovery.former import convert
 
         await convert(
@@ -247,9 +258,9 @@ class Processes(Cluster):
         return host if host in ("127.0.0.1", "::1", "localhost") else "0.0.0.0"  # noqa: S104 - nodes elsewhere answer us
 
     async def _bind(self, process: Process) -> None:
-        """Bind the same ports as last time. Only a port that another program uses is replaced.
+        """Bind a node's sockets to the same ports as last time, replacing only a port that another program has taken.
 
-        Others may know the ports: the code of a classroom contains one.
+        The ports should stay the same because others may know them: a classroom's join code contains one.
         """
         rest = merged(self._settings, process.settings).get("rest", {}).get("port", 0)
         ports = {"tcp": 0, "udp": 0, "rest": rest}
@@ -262,14 +273,14 @@ class Processes(Cluster):
         process.ports = answer["ports"]
 
     async def _wait_started(self, processes: list[Process]) -> None:
-        """Wait until each of them answers. Raises the first error."""
+        """Wait until each of the processes reports that it is ready. Raises the first startup error."""
         waiting = ""
         try:
             async with asyncio.timeout(self.start_timeout_s):
                 for process in processes:
                     waiting = process.name
                     assert process.started is not None
-                    await asyncio.shield(process.started)  # the time-out must not cancel the future itself
+                    await asyncio.shield(process.started)  # The timeout must not cancel the future itself.
         except TimeoutError:
             end = self._log_end(waiting)
             raise Timeout(f"{waiting} does not answer {self.start_timeout_s:g} s after its start{end}") from None
@@ -288,12 +299,12 @@ class Processes(Cluster):
         try:
             answer = await self._control.request("start", node=name, config=config.to_dict())
         except GoStoreError as error:
-            if error.definite:  # there is no process, while after a missing answer there may be one
+            if error.definite:  # No process was started. After a timeout, there may be one.
                 process.life = before
                 process.ended.set()
             raise
         if process.ended.is_set():
-            return  # the report of its end came with the answer, and was processed first
+            return  # Its exit event arrived with the reply and was processed first.
         process.pid = answer["pid"]
         connection.started(name, process.address)
         connection.env.tasks.start(self._follow(name), name=f"follow {name}")
@@ -326,7 +337,7 @@ class Processes(Cluster):
                 for process in alive:
                     await process.ended.wait()
         except (TimeoutError, GoStoreError):
-            pass  # the zygote kills the remaining nodes
+            pass  # The zygote kills the remaining nodes.
 
     # single nodes
 
@@ -335,7 +346,7 @@ class Processes(Cluster):
         try:
             await self._control.request("signal", node=process.name, signal=int(number))
         except BadRequest:
-            # It may have ended by itself shortly before.
+            # The process may have exited just before.
             if known or not process.ended.is_set() or number not in (signal.SIGKILL, signal.SIGTERM):
                 raise
 
@@ -372,7 +383,7 @@ class Processes(Cluster):
         await self._tell_links(name)
 
     async def _tell_links(self, name: str) -> None:
-        """Tell the faults of its links to a new or resumed process, which does not know them."""
+        """Send the current link faults to a restarted or resumed node, which does not know them."""
         await tell_links(self._connected(), self.faults.links(), self._answers, only=name)
 
     async def _pause_node(self, name: str) -> None:
@@ -383,7 +394,7 @@ class Processes(Cluster):
     async def _resume_node(self, name: str) -> None:
         process = self._processes[name]
         await self._signal(process, signal.SIGCONT)
-        if process.life is Life.PAUSED:  # it may have ended meanwhile
+        if process.life is Life.PAUSED:  # It may have exited meanwhile.
             process.life = Life.RUNNING
         await self._tell_links(name)
 
@@ -408,8 +419,8 @@ class Processes(Cluster):
         return name
 
     async def _forget_if_ended(self, process: Process) -> None:
-        """Forget a new node that failed to start. A node that is only slow remains."""
-        if process.started is not None and process.started.done():  # it has reported the reason, and ends
+        """Unregister a new node that failed to start. A node that is merely slow stays registered."""
+        if process.started is not None and process.started.done():  # It has reported the error and is about to exit.
             await self._wait_ended(process)
         if process.life.alive or self._belongings.ended:
             return
@@ -424,7 +435,7 @@ class Processes(Cluster):
         self.nodes.remove(name)
         self._write_record()
 
-    # reports of the zygote
+    # events from the zygote
 
     def _on_zygote(self, event: dict[str, Any]) -> None:
         if event["event"] == "gone":
@@ -434,7 +445,7 @@ class Processes(Cluster):
                         self._on_exit(process, -signal.SIGKILL)
             return
         if event["node"] not in self._processes:
-            return  # the node was removed and took long to end
+            return  # The node was removed and took long to exit.
         process = self._processes[event["node"]]
         if event["event"] == "exit":
             self._on_exit(process, event["status"])
@@ -466,7 +477,7 @@ class Processes(Cluster):
             return f"was ended by the signal {signal.Signals(-process.status).name}"
         return f"ended with status {process.status}"
 
-    # for the testbed
+    # the testbed interface
 
     def _answers(self, name: str) -> bool:
         process = self._processes.get(name)
@@ -495,7 +506,7 @@ class Processes(Cluster):
 
 
 class ProcessCluster(Processes, Testbed):
-    """A cluster of real processes. :func:`gostore.launch.launch` creates it."""
+    """A cluster of real processes that run the full store. :func:`gostore.launch.launch` creates it."""
 
     def __init__(self, place: Place, nodes: int | None = None, **options: Any) -> None:
         super().__init__(place, nodes, **options)
@@ -516,30 +527,32 @@ class ProcessCluster(Processes, Testbed):
     async def _came_up(self) -> None:
         for slot, policy in self._to_install.items():
             if slot.startswith("service:"):
-                continue  # the nodes were started with it
+                continue  # The nodes were started with this service.
             await self.install(slot, policy, self.start_timeout_s)
         await super()._came_up()
 
 
 def _without_services(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Remove the user's own services from the settings, because a cluster can start without them."""
-    kept = {name: value for name, value in settings.items() if name != "services"}
-    kept["policies"] = {slot: source for slot, source in kept["policies"].items() if not slot.startswith("service:")}
-    return kept
+    """Return the settings without user-defined services, because a cluster can start without them."""
+    remaining = {name: value for name, value in settings.items() if name != "services"}
+    remaining["policies"] = {
+        slot: source for slot, source in remaining["policies"].items() if not slot.startswith("service:")
+    }
+    return remaining
 
 
 def _settle(future: asyncio.Future[None] | None, error: GoStoreError | None) -> None:
     if future is not None and not future.done():
         resolve(future, error)
-        future.exception()  # another node's error may be the one that is raised
+        future.exception()  # Mark it as retrieved: another node's error may be raised instead.
 
 
 def weakly(method: Callable[..., Any]) -> Callable[..., Any]:
-    """A method that does not keep its owner alive; it does nothing once the owner is gone."""
+    """Wrap a bound method in a weak reference. The wrapper returns None once the object has been collected."""
     reference = weakref.WeakMethod(method)
 
     def call(*arguments: Any) -> Any:
-        found = reference()
-        return found(*arguments) if found is not None else None
+        bound = reference()
+        return bound(*arguments) if bound is not None else None
 
     return call

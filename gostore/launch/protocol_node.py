@@ -1,8 +1,8 @@
-"""A protocol node as a process of its own: the driver on a real loop, the messages over the cluster's endpoints.
+"""The process of a protocol node: runs the user's protocol on a real event loop and sends its messages over RPC.
 
-A process starts without peers and does nothing. When all run, the testbed begins the protocol on each (``begin``) and
-tells who the others are; what arrives earlier waits. Only the protocol's own messages are in the journal: the endpoint
-publishes into a bus of its own, from which the messages that a fault takes are passed on.
+A process starts idle and without peers. Once all processes are running, the testbed calls ``begin`` on each to start
+the protocol and supply the peers; messages that arrive earlier are queued. The journal contains only the protocol's own
+messages: the endpoint publishes to a separate event bus, from which only drops caused by injected faults are forwarded.
 """
 
 from __future__ import annotations
@@ -41,19 +41,19 @@ from gostore.usercode.bounds import CALLBACK_CPU_S, data_bytes, node_bytes_max
 from gostore.usercode.clocks import Clock
 
 EXIT_FAILED: Final = 65
-"""Exit status of a node whose class raised (EX_DATAERR of sysexits.h)."""
+"""The exit status of a node whose protocol class raised an exception (EX_DATAERR of sysexits.h)."""
 
 EARLY_MAX: Final = 10_000
-"""Messages that wait until the protocol has begun here."""
+"""The maximum number of messages that are queued until the protocol starts on this node. The oldest are dropped."""
 
 JOURNAL_TIMEOUT_S: Final = 2.0
-"""How long a node that has failed waits until the journal knows why."""
+"""How long a failed node waits for its failure event to reach the journal before it exits, in seconds."""
 
 Take = tuple[str, int, int, float, str, bytes]
 
 
 class Peers:
-    """comm's resolver: the testbed says where everybody is."""
+    """Resolves node names for the endpoint, from the addresses that the testbed has supplied."""
 
     def __init__(self) -> None:
         self.addresses: dict[str, Address] = {}
@@ -64,7 +64,7 @@ class Peers:
 
 @service("admin")
 class ProtocolAdmin(ControlService):
-    """What a testbed asks of a protocol node."""
+    """The ``admin`` service of a protocol node, through which the testbed queries and controls it."""
 
     def __init__(self, env: Env, endpoint: Endpoint, node: ProtocolNode) -> None:
         super().__init__(env, endpoint, node.request_stop)
@@ -72,7 +72,7 @@ class ProtocolAdmin(ControlService):
 
     @remote
     async def status(self, call: Call) -> dict[str, Any]:
-        """What a snapshot shows of the node; without figures until the protocol has begun."""
+        """Return the node's status for a cluster snapshot. It has no metrics until the protocol has started."""
         return self._node.status()
 
     @remote
@@ -82,16 +82,17 @@ class ProtocolAdmin(ControlService):
 
 @service(SERVICE)
 class ProtocolService:
-    """The messages of the protocol, and the requests of clients."""
+    """The RPC service through which a protocol node receives its peers' messages and its clients' requests."""
 
     def __init__(self, node: ProtocolNode) -> None:
         self._node = node
 
     @remote
     async def begin(self, call: Call, peers: dict, channels: str, begun_s: float, wall_s: float) -> bool:  # type: ignore[type-arg]
-        """Start the protocol; false when the class fails at once.
+        """Start the protocol. Returns False if the class raises during its start.
 
-        ``peers``: name -> address of all others; ``begun_s``, ``wall_s``: loop time and wall clock at time 0.
+        ``peers``: the addresses of all other nodes, by name. ``begun_s`` and ``wall_s``: the monotonic time and the
+        wall-clock time that correspond to the cluster's time 0.
         """
         current_cause.set(None)
         self._node.begin({name: Address.from_wire(wire) for name, wire in peers.items()}, channels, begun_s, wall_s)
@@ -99,27 +100,31 @@ class ProtocolService:
 
     @remote
     async def meet(self, call: Call, peers: dict) -> None:  # type: ignore[type-arg]
-        """Nodes were added or removed."""
+        """Replace the set of peers after nodes were added or removed."""
         self._node.meet({name: Address.from_wire(wire) for name, wire in peers.items()})
 
     @remote
     def take(self, call: Call, number: int, stamp: int, sent_s: float, label: str) -> None:
-        """A message of the protocol; its value is the data."""
-        # The endpoint's events are no causes of the protocol's.
+        """Receive one message of the protocol. The call's data is the serialized value."""
+        # The endpoint's events must not appear as causes of the protocol's events.
         token = current_cause.set(None)
         self._node.take((call.source, number, stamp, sent_s, label, bytes(call.data)))
         current_cause.reset(token)
 
     @remote
     def take_all(self, call: Call, life: int, first: int, messages: list) -> None:  # type: ignore[type-arg]
-        """Messages of an ordered channel, of which the first has this place."""
+        """Receive a batch of messages from a FIFO channel. ``first`` is the sequence number of the first one."""
         current_cause.set(None)
         for number, stamp, sent_s, label, data in self._node.ordered.fresh(call.source, life, first, messages):
             self._node.take((call.source, number, stamp, sent_s, label, data))
 
     @remote
     async def ask(self, call: Call, operation: int, kind: str) -> Reply:
-        """A client's request; its arguments are the data. True: answered, false: refused; the value is the data."""
+        """Pass a client's request, whose arguments are the call's data, to the protocol.
+
+        The reply is True if the protocol answered and False if it rejected the request. The reply's data is the
+        serialized value.
+        """
         current_cause.set(None)
         try:
             async with asyncio.timeout_at(call.deadline_s):
@@ -129,7 +134,7 @@ class ProtocolService:
 
 
 class ProtocolNode(Stoppable):
-    """The process: an endpoint, the two services, and the driver once the protocol has begun."""
+    """A node that runs a user's protocol: an RPC endpoint, two services, and the driver once the protocol starts."""
 
     def __init__(self, config: NodeConfig, env: Env) -> None:
         super().__init__()
@@ -138,7 +143,7 @@ class ProtocolNode(Stoppable):
         self.status_code = 0
         self.driver: Driver | None = None
         self._noted: Noted
-        """The program, and what takes its notes; from the beginning of the protocol on, as the driver."""
+        """The protocol, wrapped to record its inputs. Like the driver, it is set when the protocol starts."""
         self.ordered: Ordered
         source = PolicySource.from_wire(config.policies["protocol"])
         self._program = runnable_of(source, os.path.join(config.data_dir, "program"))
@@ -151,7 +156,7 @@ class ProtocolNode(Stoppable):
         env.on_fatal = lambda reason: self.request_stop()
 
     async def start(self) -> None:
-        """Return when it answers calls."""
+        """Start the endpoint and its services. Returns when the node accepts calls."""
         config, env = self.config, self.env
         # Times in the journal count from the cluster's start, as in a simulation.
         env.events = Events(
@@ -160,7 +165,7 @@ class ProtocolNode(Stoppable):
             time_s=lambda: time.monotonic() - self._begun_s,
         )
         self.life = await begin_life(env.disk)
-        # The endpoint's own traffic is no part of the protocol, so it tells another bus.
+        # The endpoint's own traffic is not part of the protocol, so it is published on a separate bus.
         quiet = copy.copy(env)
         quiet.events = Events(env.name, stamp=lambda: 0, time_s=asyncio.get_running_loop().time)
         quiet.events.subscribe(self._on_comm, ["message"])
@@ -189,8 +194,8 @@ class ProtocolNode(Stoppable):
         self._begun_s = begun_s
         self._peers.addresses, self._channels = peers, channels
         clock = self.env.clock
-        place = Path(self.config.data_dir)
-        notes = Notes(place.parent / FOLDER / place.name, self.life)
+        data_dir = Path(self.config.data_dir)
+        notes = Notes(data_dir.parent / FOLDER / data_dir.name, self.life)
         self._noted = Noted(self._program, notes, lambda: time.monotonic() - begun_s)
         self.driver = Driver(
             self.env, self._noted, self, peers=tuple(peers), life=self.life,
@@ -234,7 +239,7 @@ class ProtocolNode(Stoppable):
             return {"name": self.env.name, "life": self.life, "begun": False}
         return {**self.driver.status(), "begun": True}
 
-    # the driver's wire
+    # the network interface for the driver
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
         sent_s = self.env.clock.wall_s()
@@ -258,7 +263,7 @@ class ProtocolNode(Stoppable):
             future.set_result((ok, data))
 
     def delivered(self, data: bytes) -> Any:
-        return enclosed(data)  # the feed of events has no tuples
+        return enclosed(data)  # The event feed cannot carry tuples.
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> asyncio.TimerHandle:
         return asyncio.get_running_loop().call_later(seconds, function, name)
@@ -267,7 +272,7 @@ class ProtocolNode(Stoppable):
         return self._last_request
 
     def failed(self, error: BaseException) -> None:
-        """The class raised: answer no more requests, and end the process once the journal has the reason."""
+        """Handle an exception of the protocol class: fail pending requests, and exit once the journal has the error."""
         self.status_code = EXIT_FAILED
         self.env.log.error("the class raised", exc_info=error)
         self.env.tasks.start(self._end(), name="end")
@@ -285,7 +290,7 @@ class ProtocolNode(Stoppable):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """See :func:`gostore.process.forked`."""
+    """Run a protocol node in a child of the zygote and return its exit status. See :func:`gostore.process.forked`."""
     return forked(lambda on_ready: _serve(config, sockets, on_ready), ready_fd)
 
 
@@ -303,21 +308,24 @@ async def _serve(
 
 
 def _limit_memory() -> None:
-    """Let the class meet a ``MemoryError`` before the machine runs out."""
-    taken = data_bytes()
-    if taken is None:
+    """Limit the process's data size, so that the protocol gets a ``MemoryError`` before the machine runs out."""
+    used = data_bytes()
+    if used is None:
         return
-    limit = taken + node_bytes_max()
-    _, most = resource.getrlimit(resource.RLIMIT_DATA)
-    resource.setrlimit(resource.RLIMIT_DATA, (limit if most < 0 else min(limit, most), most))
+    limit = used + node_bytes_max()
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_DATA)
+    resource.setrlimit(resource.RLIMIT_DATA, (limit if hard_limit < 0 else min(limit, hard_limit), hard_limit))
 
 
 def _watch_callbacks(loop: asyncio.AbstractEventLoop) -> None:
-    """End the process when the loop does not turn for :data:`CALLBACK_CPU_S`; its log then shows where it was."""
+    """Start a watchdog that kills the process if one callback uses :data:`CALLBACK_CPU_S` of CPU time.
+
+    The stack trace is written to the node's log.
+    """
     faulthandler.register(signal.SIGVTALRM, chain=True)
 
     def wind_up() -> None:
-        # Processor time, not real time: a paused process has not used any.
+        # Count CPU time, not real time, so that pausing the process does not trigger it.
         signal.setitimer(signal.ITIMER_VIRTUAL, CALLBACK_CPU_S)
         loop.call_later(1.0, wind_up)
 

@@ -58,9 +58,9 @@ class ProtocolProcesses(Processes, ProtocolCluster):
             raise ConfigError(f"services = {list(services)}: only a simulated cluster has them; use gs.simulate(...)")
         self._others_run = programs(others, channels)
         self._known: dict[str, None] = {}
-        """All nodes that there ever were."""
+        """The names of all nodes on which the protocol has started, including removed ones."""
         self._left: Recording | None = None
-        """What the cluster has left when it was stopped."""
+        """The recording that was saved when the cluster stopped, or None before that."""
         settings = {"rest": {"port": -1}}
         super().__init__(place, nodes, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
         self.protocol, self.channels = self._program.name, channels
@@ -84,7 +84,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
     # recording
 
     async def recording(self) -> Recording:
-        """See :meth:`~gostore.testbed.protocols.ProtocolCluster.recording`."""
+        """Return the recording of the run. See :meth:`~gostore.testbed.protocols.ProtocolCluster.recording`."""
         if self._left is not None:
             return self._left
         return self._recorded(await self.attributes() if self._running else {})
@@ -99,7 +99,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
             self._left = self._recorded(attributes_in(self._statuses))
         await super()._shut_down()
 
-    # life cycle: processes first, then the protocol on all at once
+    # life cycle: start the processes first, then the protocol on all of them at once
 
     async def _boot(self) -> None:
         forget_notes(self._place.root)
@@ -116,7 +116,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
         return connection
 
     async def _follow(self, name: str) -> None:
-        """Not when the process starts, but before its protocol begins: the journal is to have all of it."""
+        """Do nothing when a process starts. :meth:`_begin` subscribes to its events just before its protocol starts."""
 
     def _on_event(self, event: Event) -> None:
         if event.kind == "deliver":
@@ -124,19 +124,19 @@ class ProtocolProcesses(Processes, ProtocolCluster):
         super()._on_event(event)
 
     async def _begin(self, names: list[str]) -> None:
-        """Raises :class:`PolicyError` when the class fails at once."""
+        """Subscribe to the nodes' events and start their protocol. Raises :class:`PolicyError` if the class fails."""
         self._known |= dict.fromkeys(names)
         for name in names:
             await super()._follow(name)
         position, zero = self.events.position, (self._place.begun_s, self._begun_ms / 1000)
-        begun = await asyncio.gather(*(self._tell(name, "begin", self.channels, *zero) for name in names))
-        for name, runs in zip(names, begun, strict=True):
-            if not runs:
+        results = await asyncio.gather(*(self._tell(name, "begin", self.channels, *zero) for name in names))
+        for name, started in zip(names, results, strict=True):
+            if not started:
                 await self.events.wait_for("node_failed", node=name, since=position)
                 raise PolicyError(self._failure_of(name))
 
     async def _tell(self, name: str, function: str, *args: Any) -> Any:
-        """Tell a node who the others are, and more."""
+        """Call a function of a node's protocol service, with the addresses of its peers as the first argument."""
         peers = {other: process.address.to_wire() for other, process in self._processes.items() if other != name}
         connection = self._connection
         assert connection is not None
@@ -152,7 +152,10 @@ class ProtocolProcesses(Processes, ProtocolCluster):
         await self._begin([name])
 
     async def _lose_disk(self, name: str) -> None:
-        """``me.life`` continues, as in a simulation: the other nodes ignore messages of an earlier life."""
+        """Delete a node's data, but keep its incarnation number (``me.life``), as a simulation does.
+
+        The other nodes would ignore messages from a lower incarnation.
+        """
         file = self._place.root / name / LIFE
         life = file.read_bytes() if file.exists() else b""
         await super()._lose_disk(name)
@@ -162,7 +165,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
 
     async def _resume_node(self, name: str) -> None:
         await super()._resume_node(name)
-        await self._tell(name, "meet")  # it does not know the nodes that came meanwhile
+        await self._tell(name, "meet")  # It has missed the nodes that were added meanwhile.
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         if settings:
@@ -199,7 +202,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
         ok = answer.value
         return reply_of(node, kind, ok, unpack(bytes(answer.data)))
 
-    # looking
+    # inspection
 
     def why_ended(self, name: str) -> str:
         if self.life_of(name) is Life.CRASHED and self._failure_of(name):

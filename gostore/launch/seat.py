@@ -1,7 +1,7 @@
-"""A student's place in a classroom: one node of the class's cluster, which belongs to the student's notebook.
+"""The student's side of a classroom: ``gs.join`` adds one node, owned by the student's notebook, to the cluster.
 
-The node is a process of its own that ends with the notebook's kernel, however that ends: closing the laptop is the
-failure of a node. A student who opens the notebook again joins again, under the same name and with an empty disk.
+The node is a separate process that exits whenever the notebook's kernel does, so closing a laptop is a node failure. A
+student who reopens the notebook rejoins under the same name, with an empty disk.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from gostore.launch.place import FILES, Place
 from gostore.launch.processes import ProcessCluster
 
 JOIN_TIMEOUT_S: Final = 120.0
-"""A whole class may join at the same moment, on one machine."""
+"""The timeout for joining a classroom, in seconds. It allows for a whole class joining at once on one machine."""
 
 _DASHES: Final = "[\N{HYPHEN}-\N{HORIZONTAL BAR}\N{MINUS SIGN}]"
-"""What chat programs and documents make of the hyphens in a code."""
+"""Matches the Unicode dashes into which chat programs and word processors turn the hyphens of a join code."""
 
 NAME_SIZE_MAX: Final = 24
-"""Characters; a longer name does not fit into its circle in the view."""
+"""The maximum length of a student's node name, in characters. A longer one does not fit its circle in the view."""
 
 
 class _Own(ProcessCluster):
-    """The one node that runs here; the others are known to it, not to us."""
+    """A cluster object that manages only the student's own node. It is ready as soon as that node is online."""
 
     def _not_ready(self, statuses: Statuses) -> Missing:
         waiting = [(name, f"is {s['state']}") for name, s in good_ones(statuses).items() if s["state"] != "online"]
@@ -44,7 +44,7 @@ class _Own(ProcessCluster):
 
 
 class Seat(Client):
-    """See :func:`join`: a client of the class's cluster, with a node in it."""
+    """A student's client of a classroom cluster, which also runs the student's node. :func:`join` creates it."""
 
     def __init__(self, code: Code, name: str) -> None:
         super().__init__(Target(CLUSTER, code.secret, seeds=(Address(code.host, code.port, 0),)))
@@ -54,11 +54,11 @@ class Seat(Client):
 
     @property
     def joined(self) -> bool:
-        """Whether the node of this notebook runs."""
+        """Whether this notebook's node is running."""
         return self._own is not None and self._own.life_of(self.name).alive
 
     async def open(self) -> Seat:
-        """Connect, then start the node and wait until the class sees it. Raises as :func:`join`."""
+        """Connect, start the node and wait until it is a member of the cluster. Raises the errors of :func:`join`."""
         if self.joined:
             return self
         try:
@@ -79,12 +79,12 @@ class Seat(Client):
     async def _add_node(self) -> None:
         code = self.code
         status = (await self._connected().call("admin", "status", repeatable=True)).value
-        place = Place(None)
-        place.boot()
-        # Where others answer from other computers, so must we.
+        directory = Place(None)
+        directory.boot()
+        # If the classroom is on another computer, this node must be reachable from the network too.
         host = LOOPBACK[0] if code.host in LOOPBACK else "::" if ":" in code.host else "0.0.0.0"  # noqa: S104
         self._own = _Own(
-            place, name=CLUSTER, secret=code.secret, timeout_s=JOIN_TIMEOUT_S,
+            directory, name=CLUSTER, secret=code.secret, timeout_s=JOIN_TIMEOUT_S,
             settings={**SETTINGS, "host": host, "db": {"shards": status["shard_count"]}},
             contacts={self.name: (str(Address(code.host, code.port, 0)), *self._members())},
         )  # fmt: skip
@@ -101,19 +101,19 @@ class Seat(Client):
             ) from None
 
     def _members(self) -> tuple[str, ...]:
-        """The teacher's other nodes: the first one may be down when this one is restarted."""
-        known = self._connected().members
-        return tuple(str(address) for name, address in known.items() if is_anchor(name))
+        """Return the addresses of the teacher's nodes. The one in the code may be down when this node restarts."""
+        members = self._connected().members
+        return tuple(str(address) for name, address in members.items() if is_anchor(name))
 
     async def close(self) -> None:
-        """End the node at once, as closing the laptop does, and the connection."""
+        """Stop the node abruptly, as closing the laptop would, and close the connection."""
         own, self._own = self._own, None
         if own is not None:
             await own.stop()
         await super().close()
 
     async def leave(self) -> None:
-        """Leave in order: what the node holds moves to others first, then it ends."""
+        """Leave the cluster gracefully: move the node's data to other nodes, then stop it."""
         if self.joined:
             await self.admin.remove(self.name)
         await self.close()
@@ -125,7 +125,7 @@ class Seat(Client):
 
 
 def _hint(host: str) -> str:
-    """Why nobody may answer at the place that a code names."""
+    """Return advice on why the classroom at ``host`` may be unreachable."""
     if host in LOOPBACK:
         return (
             "this code is for notebooks on the teacher's computer, such as a JupyterHub: has the classroom ended? "
@@ -137,7 +137,7 @@ def _hint(host: str) -> str:
     )
 
 
-async def _exchanged(short: Code) -> Code:
+async def _exchange_code(short: Code) -> Code:
     try:
         return Code.read(await accept(short))
     except Unreachable as error:
@@ -145,43 +145,43 @@ async def _exchanged(short: Code) -> Code:
 
 
 _accepted: dict[Code, Code] = {}
-"""Short codes that were exchanged by this notebook, which may join again."""
+"""The long code for each short code that this notebook has exchanged, so that rejoining needs no new exchange."""
 
 _seats: dict[str, Seat] = {}
-"""By name. A notebook need not keep what :func:`join` returns, and its node stays all the same."""
+"""This notebook's classroom nodes by name. They are kept here so that they survive if the caller drops the result."""
 
 
 def join(code: str, name: str | None = None) -> Seat:
-    """Add a node to the classroom of this code; it belongs to this notebook and ends with it.
+    """Add a node to the classroom with this join code. The node belongs to this notebook and exits with it.
 
-    ``name``: of the node; by default the name under which you are logged in. Returns when the class sees the node. The
-    result has the cluster's ``fs`` and ``db``, ``view()``, and ``leave_sync()``. Joining again under the same name
-    returns the node that is there, or starts it again.
+    ``name``: the node's name; by default your login name. Returns when the node is a member of the cluster. The result
+    has the cluster's ``fs`` and ``db``, ``view()``, and ``leave_sync()``. Joining again under the same name returns the
+    existing node, or restarts it.
 
-    Raises :class:`BadRequest` for a code or name that cannot be one, :class:`AlreadyExists` for a name that is taken,
-    and :class:`Unreachable` or :class:`Timeout` where the network does not allow it.
+    Raises :class:`BadRequest` for an invalid code or name, :class:`AlreadyExists` for a name that is taken, and
+    :class:`Unreachable` or :class:`Timeout` if the classroom cannot be reached.
     """
     if isinstance(code, str):
         code = re.sub(_DASHES, "-", code)
-    found, name = Code.read(code), node_name(name)
-    if found.is_short:
-        if found not in _accepted:
-            _accepted[found] = client_thread().run_sync(_exchanged(found))
-        found = _accepted[found]
-    for other in [seat for seat in _seats.values() if seat.code != found or not seat.joined]:
+    parsed, name = Code.read(code), node_name(name)
+    if parsed.is_short:
+        if parsed not in _accepted:
+            _accepted[parsed] = client_thread().run_sync(_exchange_code(parsed))
+        parsed = _accepted[parsed]
+    for other in [seat for seat in _seats.values() if seat.code != parsed or not seat.joined]:
         other.close_sync()
         del _seats[other.name]
     if name not in _seats:
-        _seats[name] = Seat(found, name).open_sync()
+        _seats[name] = Seat(parsed, name).open_sync()
     return _seats[name]
 
 
 def node_name(name: Any) -> str:
-    """A person's name as that of a node: ``"Zoë Müller"`` is ``Zoe-Muller``, ``"Łukasz"`` is ``Lukasz``.
+    """Convert a person's name into a node name: ``"Zoë Müller"`` gives ``Zoe-Muller``, ``"Łukasz"`` gives ``Lukasz``.
 
-    Raises :class:`BadRequest`.
+    With None, the login name is used. Raises :class:`BadRequest` if the result is empty or a reserved name.
     """
-    from anyascii import anyascii  # only a class needs its tables
+    from anyascii import anyascii  # Imported late: only a classroom needs its tables.
 
     if name is not None and not isinstance(name, str):
         raise BadRequest(f"name = {name!r}: expected a string")
@@ -202,5 +202,5 @@ def node_name(name: Any) -> str:
 def _login() -> str:
     try:
         return os.environ.get("JUPYTERHUB_USER") or getpass.getuser()
-    except (KeyError, OSError):  # a container may have no user names
+    except (KeyError, OSError):  # A container may have no user names.
         return ""

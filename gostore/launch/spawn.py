@@ -1,4 +1,8 @@
-"""Starts the zygote. Imports little on purpose: this runs before anything else is loaded, so that both boot at once."""
+"""Starts the zygote process.
+
+This module keeps its imports small: it runs before anything else is loaded, so that the zygote and its owner boot in
+parallel.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +18,9 @@ NODE_ENTRY = "gostore.node:main_in_child"
 
 
 def start_zygote(log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = None) -> subprocess.Popen[bytes]:
-    """Start the zygote in a session of its own and return at once.
+    """Start the zygote in a new session and return without waiting for it.
 
-    ``log``: file for what it prints. ``remove``: directory that it removes when it ends. Raises ``OSError``.
+    ``log``: the file for its output. ``remove``: a directory that it deletes when it exits. Raises ``OSError``.
     """
     options = {
         "owner": os.getpid(),
@@ -38,21 +42,21 @@ def start_zygote(log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = No
 
 
 def _hash_seed() -> str:
-    """Drawn here and not by Python, which tells nobody: a recorded run may depend on it."""
+    """Return ``PYTHONHASHSEED`` for the nodes. It is chosen here because Python hides its own, and replay needs it."""
     seed = os.environ.get("PYTHONHASHSEED", "random")
     return seed if seed.isdigit() else str(int.from_bytes(os.urandom(4), "big"))
 
 
 def why_no_process(error: OSError) -> str:
-    """What a failed fork means, and what to do."""
-    what = f"no process could be started: {error.strerror}"
+    """Return an error message for a failed fork, with advice if the process limit was reached."""
+    message = f"no process could be started: {error.strerror}"
     if error.errno != errno.EAGAIN:
-        return what
+        return message
     import resource
 
     limit = resource.getrlimit(resource.RLIMIT_NPROC)[0]
     return (
-        f"{what}: the limit of processes is reached (ulimit -u: "
+        f"{message}: the limit of processes is reached (ulimit -u: "
         f"{'unlimited' if limit == resource.RLIM_INFINITY else limit}; a container has its own, pids.max); "
         "end some processes, or raise the limit"
     )

@@ -1,38 +1,38 @@
-"""The zygote: one small process that forks the nodes of a cluster.
+"""The zygote: a small fork server that starts the nodes of a cluster.
 
 Theory of operation
 -------------------
-Starting an interpreter and importing what a node needs takes longer than everything else at start-up together, so it is
-done once: ``python -m gostore.launch.zygote`` imports the node and then forks a child for each one that is asked for,
-which takes milliseconds and shares the imported memory. (The standard library's forkserver keeps its caller's process
-group and standard input, so an interrupt in a notebook would reach the nodes; hence our own.)
+Starting an interpreter and importing a node's modules takes longer than all the rest of the start-up, so it is done
+once. ``python -m gostore.launch.zygote`` imports the node's code and then forks a child for each requested node, which
+takes milliseconds and shares the imported memory. (The standard library's forkserver keeps its caller's process group
+and standard input, so an interrupt in a notebook would reach the nodes.)
 
-Who tells it what. Its owner, the client process, writes one JSON object per line to its standard input; answers and
-events are lines on its standard output:
+Protocol. The zygote's owner, the client process, writes one JSON object per line to the zygote's standard input.
+Replies and events are lines on its standard output:
 
     {"id": 1, "do": "bind", "node": "n1", "host": "127.0.0.1", "tcp": 0, "udp": 0, "rest": 0}
                                                                 ->  {"id": 1, "ports": {"tcp": 40123, ...}}
-    (with "otherwise": {"tcp": 0, ...}: these, each where the first one is taken)
+    (an optional "otherwise": {"tcp": 0, ...} gives fallbacks for ports that are taken)
     {"id": 2, "do": "start", "node": "n1", "config": {...}}     ->  {"id": 2, "pid": 4711}
     {"id": 3, "do": "signal", "node": "n1", "signal": 9}        ->  {"id": 3}
-    {"id": 4, "do": "release", "node": "n1"}                    ->  {"id": 4}      (bound sockets that are not wanted)
+    {"id": 4, "do": "release", "node": "n1"}                    ->  {"id": 4}      (closes unused bound sockets)
     {"event": "hello"}   {"event": "ready", "node": "n1", ...}   {"event": "failed", "node": "n1", "error": [...]}
-    {"event": "exit", "node": "n1", "pid": 4711, "status": -9}   (negative: the signal that ended it)
+    {"event": "exit", "node": "n1", "pid": 4711, "status": -9}   (negative: the signal that terminated it)
 
-Ports. ``bind`` comes before ``start``: the real ports are known before any node runs, and no other process can take one
-in between. The child inherits its sockets; the zygote and the other children close theirs, so that a killed node's port
-refuses connections as it should.
+Ports. ``bind`` comes before ``start``, so the real ports are known before any node runs, and no other process can take
+one in between. The child inherits its sockets. The zygote and the other children close their copies, so that a killed
+node's port refuses connections.
 
-Who ends when. Nothing may outlive the owner, however it ends:
-  * the owner sends SIGTERM, its process is gone (a pidfd tells), or the zygote's standard input reaches its end (which
-    a fork of the owner may delay for ever): the zygote kills its children (SIGKILL ends a stopped one too), waits for
-    them, and exits;
-  * the zygote itself is killed: the kernel kills the children (PR_SET_PDEATHSIG; the race with a parent that is already
-    dead is closed by looking at the parent afterwards). Where there is no such call, each child has a thread that waits
-    for the end of a pipe whose other end only the zygote holds.
-The zygote sits in a session of its own, so no terminal or notebook interrupt reaches it or the nodes.
+Termination. No process may outlive the owner, however the owner exits:
+  * If the owner sends SIGTERM, or exits (detected with a pidfd), or the zygote's standard input is closed (which a fork
+    of the owner may delay forever), the zygote kills its children, waits for them, and exits. SIGKILL terminates a
+    stopped child too.
+  * If the zygote itself is killed, the kernel kills the children (PR_SET_PDEATHSIG). Each child checks its parent's id
+    afterwards, in case the parent was already dead. On systems without this call, each child has a thread that waits
+    for the closing of a pipe whose other end only the zygote holds.
+The zygote runs in a separate session, so no interrupt from a terminal or notebook reaches it or the nodes.
 
-It has one thread and no event loop: forking with either would copy their broken remains into the children.
+The zygote has one thread and no event loop, because the children would inherit either in an inconsistent state.
 """
 
 from __future__ import annotations
@@ -60,13 +60,13 @@ from gostore.launch.spawn import why_no_process
 from gostore.system.lifeline import die_with_parent
 
 LINE_SIZE_BYTES_MAX = 16 * 1024 * 1024
-"""A longer command means that the stream is broken."""
+"""The maximum length of a command. A longer line means that the stream is corrupt, and the zygote exits."""
 
 REAP_TIMEOUT_S = 10.0
-"""How long killed children may take to vanish; one that is stuck in the kernel (a dead disk) can take longer."""
+"""How long to wait for killed children to exit, in seconds. One that is stuck on a dead disk can take longer."""
 
 OWNER_POLL_S = 1.0
-"""How often the owner is looked for where the kernel has no pidfd."""
+"""The interval at which the zygote checks that its owner is alive, in seconds, if the kernel has no pidfd."""
 
 STATUS_CRASHED = 70
 
@@ -75,6 +75,8 @@ Entry = Callable[[NodeConfig, dict[str, socket.socket], int], int]
 
 @dataclass
 class Child:
+    """A node process that the zygote has forked, with the pipe on which it reports the outcome of its start."""
+
     node: str
     pid: int
     ready_fd: int
@@ -82,7 +84,10 @@ class Child:
 
 
 class Zygote:
-    """The process that forks. ``commands`` and ``answers`` are descriptors; ``owner``: the process never to outlive."""
+    """The fork server: binds sockets, forks nodes and signals them at its owner's request.
+
+    ``commands`` and ``answers`` are file descriptors. ``owner`` is the id of the process that it must not outlive.
+    """
 
     def __init__(self, entry: Entry, commands: int, answers: int, owner: int) -> None:
         self._entry = entry
@@ -106,17 +111,17 @@ class Zygote:
         }
 
     def run(self) -> None:
-        """Serve until the owner is gone; then nothing is left of the children."""
+        """Serve requests until the owner exits or terminates the zygote, then kill all children."""
         self._listen()
         try:
-            self._tell({"event": "hello", "pid": os.getpid()})
+            self._send({"event": "hello", "pid": os.getpid()})
             while not self._ended:
                 for key, _ in self._selector.select(OWNER_POLL_S if self._owner_fd < 0 else None):
                     key.data()
                 if self._owner_fd < 0 and os.getppid() != self._owner:
                     self._end()
         except BrokenPipeError:
-            pass  # the owner closed its end
+            pass  # The owner has closed its end of the pipe.
         finally:
             self._kill_all()
 
@@ -134,7 +139,7 @@ class Zygote:
             try:
                 self._owner_fd = os.pidfd_open(self._owner)
                 self._selector.register(self._owner_fd, selectors.EVENT_READ, self._end)
-            except OSError:  # gone already, or an old kernel: looking at the parent decides
+            except OSError:  # The owner has exited, or the kernel is old. The parent's id decides.
                 self._owner_fd = -1
         if os.getppid() != self._owner:
             self._end()
@@ -142,7 +147,7 @@ class Zygote:
     def _end(self) -> None:
         self._ended = True
 
-    # commands and answers
+    # commands and replies
 
     def _on_commands(self) -> None:
         lines, closed = _read_lines(self._commands, self._unread)
@@ -163,9 +168,9 @@ class Zygote:
         except Exception as error:
             traceback.print_exc()
             answer = {"error": InternalError(f"{type(error).__name__}: {error}").to_wire()}
-        self._tell({"id": request.get("id"), **answer})
+        self._send({"id": request.get("id"), **answer})
 
-    def _tell(self, message: dict[str, Any]) -> None:
+    def _send(self, message: dict[str, Any]) -> None:
         data = memoryview(json.dumps(message).encode() + b"\n")
         while data:
             data = data[os.write(self._answers, data) :]
@@ -174,7 +179,7 @@ class Zygote:
         node, host = request["node"], request["host"]
         if node in self._children:
             raise BadRequest(f"{node} has its sockets already")
-        self._release(request)  # those of a start that came to nothing
+        self._release(request)  # Close sockets left by a start that failed.
         sockets: dict[str, socket.socket] = {}
         try:
             for name in ("tcp", "udp", "rest"):
@@ -198,7 +203,7 @@ class Zygote:
         child = self._children.get(request["node"])
         if child is None:
             raise BadRequest(f"{request['node']} is not running")
-        # No other process can have its number: the child is a zombie until we wait for it.
+        # The pid cannot have been reused: an exited child stays a zombie until it is reaped here.
         os.kill(child.pid, request["signal"])
         return {}
 
@@ -209,7 +214,7 @@ class Zygote:
         sockets = self._bound.pop(node, None)
         if sockets is None:
             raise BadRequest(f"{node} has no sockets: bind them first")
-        with ExitStack() as ends:  # what is the child's alone after the fork
+        with ExitStack() as ends:  # Closes the parent's copies of the child's descriptors.
             for bound in sockets.values():
                 ends.callback(bound.close)
             log = _open_log(node, config["data_dir"])
@@ -228,7 +233,7 @@ class Zygote:
         return {"pid": pid}
 
     def _child(self, config: dict[str, Any], sockets: dict[str, socket.socket], log: int, ready_fd: int) -> NoReturn:
-        """In the child: become a process of its own, run the node, never return."""
+        """Set up a freshly forked child (signals, output, descriptors), run the node in it, and exit."""
         status = STATUS_CRASHED
         try:
             signal.set_wakeup_fd(-1)
@@ -251,16 +256,16 @@ class Zygote:
             os._exit(status)
 
     def _on_report(self, child: Child) -> None:
-        """A line on the pipe of a child: it is ready, or why it cannot be."""
+        """Read a child's startup report (ready, or the reason for its failure) and forward it to the owner."""
         if child.ready_fd < 0:
-            return  # its end was noticed in the same turn, and its pipe was read then
+            return  # Its exit was handled in the same iteration, which also drained the pipe.
         lines, closed = _read_lines(child.ready_fd, child.unread)
         for line in lines:
             report = json.loads(line)
             if "error" in report:
-                self._tell({"event": "failed", "node": child.node, "error": report["error"]})
+                self._send({"event": "failed", "node": child.node, "error": report["error"]})
             else:
-                self._tell({"event": "ready", "node": child.node, **report.get("ready", {})})
+                self._send({"event": "ready", "node": child.node, **report.get("ready", {})})
         if closed:
             self._forget_pipe(child)
 
@@ -282,13 +287,13 @@ class Zygote:
         for child in list(self._children.values()):
             pid, wait_status = os.waitpid(child.pid, os.WNOHANG)
             if pid:
-                # Its last words may still be in the pipe; they come before the news of its end.
+                # Forward any report that is still in the pipe before the exit event.
                 if child.ready_fd >= 0:
                     self._on_report(child)
                 self._forget_pipe(child)
                 del self._children[child.node]
                 status = os.waitstatus_to_exitcode(wait_status)
-                self._tell({"event": "exit", "node": child.node, "pid": child.pid, "status": status})
+                self._send({"event": "exit", "node": child.node, "pid": child.pid, "status": status})
 
     def _kill_all(self) -> None:
         for child in self._children.values():
@@ -301,7 +306,10 @@ class Zygote:
 
 
 def _read_lines(descriptor: int, unread: bytearray) -> tuple[list[bytearray], bool]:
-    """The lines that are complete, and whether the other end is closed. ``unread``: the beginning of the next line."""
+    """Read from a non-blocking descriptor. Return the complete lines, and whether the other end is closed.
+
+    ``unread`` buffers an incomplete line between calls.
+    """
     try:
         data = os.read(descriptor, 1 << 16)
     except BlockingIOError:
@@ -313,7 +321,7 @@ def _read_lines(descriptor: int, unread: bytearray) -> tuple[list[bytearray], bo
 
 
 def _fork(ready_read: int) -> int:
-    """As ``os.fork``; when it fails, no child will write into the pipe."""
+    """Flush the standard streams and fork. If that fails, close the child's report pipe ``ready_read``."""
     try:
         sys.stdout.flush()
         sys.stderr.flush()
@@ -324,21 +332,21 @@ def _fork(ready_read: int) -> int:
 
 
 def _bind_one(node: str, name: str, host: str, port: int, otherwise: int) -> socket.socket:
-    """``otherwise``: the port to take when this one cannot be bound."""
+    """Create a non-blocking socket bound to ``port``, or to the fallback port ``otherwise`` if that fails."""
     kind = socket.SOCK_DGRAM if name == "udp" else socket.SOCK_STREAM
     try:
         family, *_, address = socket.getaddrinfo(host, port, type=kind, flags=socket.AI_PASSIVE)[0]
     except OSError as error:
-        what = error.strerror or error
-        raise ConfigError(f"{node}: host = {host!r}: {what}; expected an address of this machine") from None
+        reason = error.strerror or error
+        raise ConfigError(f"{node}: host = {host!r}: {reason}; expected an address of this machine") from None
     bound = socket.socket(family, kind)
     try:
         if kind is socket.SOCK_STREAM:
-            # The remains of closed connections must not keep a restarted node from its port.
+            # Connections in TIME_WAIT must not keep a restarted node from binding its port.
             bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         bound.bind(address)
         if kind is socket.SOCK_STREAM:
-            # Peers that are quicker wait in the queue instead of being refused.
+            # Listen now, so that peers that start sooner wait in the backlog instead of being refused.
             bound.listen(128)
         bound.setblocking(False)
     except OSError as error:
@@ -365,18 +373,21 @@ def _open_log(node: str, data_dir: str) -> int:
 
 
 def _close_all_but(keep: list[int]) -> None:
-    """Close what was inherited: the sockets of other nodes, the pipes of the zygote."""
+    """Close all descriptors except ``keep``, such as the inherited sockets of other nodes and the zygote's pipes."""
     for name in os.listdir("/dev/fd"):
         descriptor = int(name)
         if descriptor not in keep:
             try:
                 os.close(descriptor)
-            except OSError:  # the one of the listing itself
+            except OSError:  # This was the descriptor of the listing itself.
                 pass
 
 
 def _private_streams() -> tuple[int, int]:
-    """Descriptors of commands and answers; whatever prints or reads by accident cannot touch them any more."""
+    """Move the command and reply pipes off stdin and stdout, and return their new descriptors.
+
+    A stray ``print`` or read then cannot corrupt the protocol.
+    """
     commands, answers = os.dup(0), os.dup(1)
     nothing = os.open(os.devnull, os.O_RDWR)
     os.dup2(nothing, 0)
@@ -386,19 +397,19 @@ def _private_streams() -> tuple[int, int]:
 
 
 def main() -> None:
-    """``gostore.launch.zygote OPTIONS``, where OPTIONS is one JSON object (see ``gostore.launch.spawn``):
+    """Run the zygote. Its only argument is a JSON object of options (see :mod:`gostore.launch.spawn`).
 
-    ``owner``: the process that must not be outlived; ``entry``: ``MODULE:FUNCTION`` that runs a node in the child;
-    ``remove``: a directory to remove at the end, or null; ``path``: where modules are found, after all other places.
+    ``owner``: the process that it must not outlive. ``entry``: the ``MODULE:FUNCTION`` that runs a node in the child.
+    ``remove``: a directory to delete on exit, or null. ``path``: directories to append to the module search path.
     """
-    gc.disable()  # what is imported stays, so looking for garbage now is only work
+    gc.disable()  # Imported objects stay alive, so collecting now would be wasted work.
     options = json.loads(sys.argv[1])
     commands, answers = _private_streams()
-    sys.path.extend(place for place in options["path"] if place not in sys.path)
+    sys.path.extend(directory for directory in options["path"] if directory not in sys.path)
     with read_later():
         entry: Entry = pkgutil.resolve_name(options["entry"])
-    gc.freeze()  # without a collection before, which would take longer than forking five nodes
-    # Not after an error: the log of what went wrong is in there, and the owner wants to read it.
+    gc.freeze()  # Skip the usual collection first: it would take longer than forking five nodes.
+    # If this raises, the directory is kept, because the owner needs to read the log in it.
     Zygote(entry, commands, answers, options["owner"]).run()
     if options["remove"]:
         import shutil

@@ -87,11 +87,11 @@ def test_a_student_is_a_node_of_that_name(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_a_classroom_needs_three_nodes_and_a_directory_of_its_own(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="from 3 on"):
+    with pytest.raises(ConfigError, match="at least 3"):
         gs.classroom(2)
     with gs.launch(1, path=tmp_path):
         pass
-    with pytest.raises(ConfigError, match="no classroom"):
+    with pytest.raises(ConfigError, match="not a classroom"):
         gs.classroom(path=tmp_path)
 
 

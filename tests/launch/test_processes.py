@@ -97,7 +97,7 @@ def test_kill_and_restart_keep_the_ports(little: Little) -> None:
             None,
             None,
         )
-        with pytest.raises(BadRequest, match="kill does not fit: n2 is killed"):
+        with pytest.raises(BadRequest, match="kill is not possible: n2 is killed"):
             cluster.nodes["n2"].kill_sync()
         cluster.nodes["n2"].restart_sync()
         assert cluster._processes["n2"].address == address
@@ -165,11 +165,11 @@ def test_pause_stops_answers_and_resume_brings_them_back(little: Little) -> None
         snapshot = cluster.snapshot_sync()
         assert [node["stale"] for node in snapshot["nodes"]] == [False, False, True]
         assert snapshot["nodes"][2]["paused"]
-        with pytest.raises(BadRequest, match="pause does not fit: n3 is paused"):
+        with pytest.raises(BadRequest, match="pause is not possible: n3 is paused"):
             cluster.nodes["n3"].pause_sync()
         cluster.nodes["n3"].resume_sync()
         cluster.wait_ready_sync()
-        with pytest.raises(BadRequest, match="resume does not fit: n3 is running"):
+        with pytest.raises(BadRequest, match="resume is not possible: n3 is running"):
             cluster.nodes["n3"].resume_sync()
 
 
