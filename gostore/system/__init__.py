@@ -1,1 +1,1 @@
-"""The operating system below a node (addresses, descriptors, memory, private files, event loop), and the terminal."""
+"""Operating system helpers: network addresses, file descriptors, memory, child processes, event loop and terminal."""

@@ -1,9 +1,9 @@
-"""The C library's allocator: fast for the buffers of messages, and what a node frees goes back to the system.
+"""Tunes glibc's allocator, so that message buffers are cheap and a node returns freed memory to the system.
 
-glibc maps large blocks one by one and unmaps each when it is freed. The system clears every page of a new block, so a
-copy of 1 MiB into one takes ten times as long as into memory that was used before. Blocks from the heap are used again,
-but the heap shrinks only at its end: a node that once had a hundred uploads at a time would keep their memory. So the
-buffers come from the heap, and what is free anywhere in it is given back from time to time.
+By default, glibc maps each large block separately and unmaps it when it is freed. The kernel zeroes every page of a new
+mapping, so copying 1 MiB into one takes ten times as long as into reused memory. Heap blocks are reused, but the heap
+shrinks only at its end: a node that once had a hundred concurrent uploads would keep their memory. Buffers are
+therefore allocated from the heap, and free pages anywhere in it are released periodically.
 """
 
 from __future__ import annotations
@@ -14,25 +14,29 @@ from typing import Final
 from gostore.system import libc
 
 MAPPED_FROM_BYTES: Final = 8 * 1024 * 1024
-"""Above the size of a message with the largest chunk. Larger blocks are rare."""
+"""The allocation size from which glibc uses ``mmap`` instead of the heap. It exceeds a message with the largest chunk.
+"""
 
 KEPT_BYTES: Final = 16 * 1024 * 1024
-"""What may be free at the end of the heap: the buffers of the messages that are under way at a time."""
+"""The free space that glibc may keep at the end of the heap: enough for the buffers of the messages in flight."""
 
 RETURN_S: Final = 5.0
-"""Between two looks at what is free. Shorter: more pages are cleared again; longer: memory is held for longer."""
+"""The interval at which free heap pages are returned to the system, in seconds.
+
+With a shorter one, more pages must be zeroed again; with a longer one, memory is held for longer.
+"""
 
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 
 
 async def manage_memory() -> None:
-    """Have the heap keep the buffers of messages, and return what is free every :data:`RETURN_S`; never ends on glibc.
+    """Configure the allocator, then release free heap memory every :data:`RETURN_S` until cancelled.
 
-    For a process that runs one node.
+    Use it in a process that runs one node. Without glibc, it returns at once.
     """
     set_option, trim = libc.function("mallopt"), libc.function("malloc_trim")
-    if set_option is None or trim is None:  # other allocators have no such settings, and musl needs none
+    if set_option is None or trim is None:  # Other allocators lack these functions, and musl does not need them.
         return
     set_option(_M_MMAP_THRESHOLD, MAPPED_FROM_BYTES)
     set_option(_M_TRIM_THRESHOLD, KEPT_BYTES)

@@ -1,8 +1,8 @@
-"""The file descriptors of a node process: their number, and a reserve for files.
+"""Manages the file descriptors of a node process: raises their limit and keeps a reserve for files.
 
-A connection from anybody takes a descriptor, and so does a segment of the log. Running out of them is no fault of the
-disk, yet a log that cannot open its next segment is as good as failed. So a node asks the system for as many
-descriptors as it allows, bounds its connections, and keeps a few in reserve for its files.
+Every incoming connection takes a descriptor, and so does each log segment. Running out of descriptors is not a disk
+fault, but a log that cannot open its next segment has effectively failed. A node therefore raises its limit as far as
+the system allows, bounds its connections, and reserves a few descriptors for its files.
 """
 
 from __future__ import annotations
@@ -16,31 +16,34 @@ from typing import Final, TypeVar
 T = TypeVar("T")
 
 WANTED: Final = 65_536
-"""Descriptors that a node asks for; the system may allow fewer."""
+"""The limit on open file descriptors that a node requests. The system may allow fewer."""
 
 CONNECTIONS_MAX: Final = 8192
-"""Connections that one node accepts, however many descriptors it may have. Each costs some kilobytes."""
+"""The maximum number of connections that a node accepts, whatever its descriptor limit. Each costs some kilobytes."""
 
 RESERVE: Final = 80
-"""Kept for files: more than a node opens at a time (64 chunks being written, a segment, directories being synced)."""
+"""The number of descriptors reserved for files.
+
+It exceeds what a node opens at once: 64 chunks being written, a log segment, and directories being synced.
+"""
 
 _EXHAUSTED: Final = (errno.EMFILE, errno.ENFILE)
 
 
 def connections_max() -> int:
-    """Raise this process's limit as far as the system allows. Returns how many connections fit below it.
+    """Raise this process's descriptor limit as far as allowed, and return how many connections it may accept.
 
-    Half of the descriptors: connections to others need some too, and a burst of new connections is accepted before
-    the oldest ones are closed.
+    The result is half of the limit, because outgoing connections need descriptors too, and a burst of new connections
+    is accepted before the oldest ones are closed.
     """
     try:
         import resource
-    except ImportError:  # there is none on Windows
+    except ImportError:  # Windows has no such module.
         return CONNECTIONS_MAX
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = WANTED if hard == resource.RLIM_INFINITY else min(WANTED, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:
-        # macOS refuses more than its own bound, which it does not tell.
+        # macOS rejects values above a limit that it does not report.
         with contextlib.suppress(OSError, ValueError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
             soft = wanted
@@ -49,7 +52,7 @@ def connections_max() -> int:
 
 
 class Reserve:
-    """Descriptors that are held so that files can still be opened when nothing else can."""
+    """Holds spare file descriptors, and releases them so that files can be opened when all others are in use."""
 
     def __init__(self, size: int = RESERVE) -> None:
         self._size = size
@@ -57,9 +60,9 @@ class Reserve:
         self._fill()
 
     def open(self, function: Callable[[], T]) -> T:
-        """``function()``, which opens a file; again with a descriptor of the reserve when there was none left."""
+        """Call ``function``, which opens a file. If no descriptor is free, release one from the reserve and retry."""
         try:
-            found = function()
+            opened = function()
         except OSError as error:
             if error.errno not in _EXHAUSTED or not self._held:
                 raise
@@ -67,7 +70,7 @@ class Reserve:
             return function()
         if len(self._held) < self._size:
             self._fill()
-        return found
+        return opened
 
     def close(self) -> None:
         while self._held:

@@ -1,4 +1,4 @@
-"""Messages on a pipe or a socket, between a process and its child: four bytes of length, then so many bytes."""
+"""Message framing for a pipe or socket between a process and its child: a four-byte length, then the payload."""
 
 from __future__ import annotations
 
@@ -10,55 +10,59 @@ LENGTH: Final = struct.Struct("<I")
 _LENGTH_BYTES: Final = LENGTH.size
 
 _AHEAD_BYTES: Final = 1 << 12
-"""What :func:`receive_only` asks for at first. Most messages are shorter."""
+"""The size of the first read of :func:`receive_only`. Most messages are shorter, and so need only this read."""
 
 
 def send(write: Callable[[bytes | memoryview], int | None], data: bytes) -> None:
-    """``write`` takes a part of what it is given, and returns how much: that of a file, ``send`` of a socket."""
-    whole = LENGTH.pack(len(data)) + data
-    written = write(whole) or 0
-    while written < len(whole):
-        written += write(memoryview(whole)[written:]) or 0
+    """Write ``data`` as one length-prefixed message.
+
+    ``write`` may write only part of its argument and returns the count, like a file's ``write`` or a socket's ``send``.
+    """
+    frame = LENGTH.pack(len(data)) + data
+    written = write(frame) or 0
+    while written < len(frame):
+        written += write(memoryview(frame)[written:]) or 0
 
 
 def receive(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> bytes:
-    """The next message. ``read`` returns at most so many bytes, and none at the end.
+    """Read one length-prefixed message. ``read(n)`` returns at most n bytes, and none at the end of the stream.
 
-    Raises ``EOFError`` at the end, and ``ValueError`` for a message that is longer than allowed.
+    Raises ``EOFError`` at the end of the stream, and ``ValueError`` for a message above ``size_bytes_max``.
     """
     return _rest(read, _exactly(read, _LENGTH_BYTES), size_bytes_max)
 
 
 def receive_only(read: Callable[[int], bytes], size_bytes_max: int = 1 << 32) -> bytes:
-    """The same where both sides take turns, so that no second message follows: a short one takes a single ``read``.
+    """Read one message like :func:`receive`, but with a single ``read`` if it is short.
 
-    Raises ``ValueError``, too, if more has arrived than the message.
+    Use it only in a strict request-reply exchange, where no second message can follow. It also raises ``ValueError`` if
+    more data has arrived than the message.
     """
-    begun = read(_AHEAD_BYTES)
-    size = len(begun) - _LENGTH_BYTES
+    prefix = read(_AHEAD_BYTES)
+    size = len(prefix) - _LENGTH_BYTES
     if size < 0:
-        begun += _exactly(read, -size)
-    elif size == LENGTH.unpack_from(begun)[0] <= size_bytes_max:
-        return begun[_LENGTH_BYTES:]
-    return _rest(read, begun, size_bytes_max)
+        prefix += _exactly(read, -size)
+    elif size == LENGTH.unpack_from(prefix)[0] <= size_bytes_max:
+        return prefix[_LENGTH_BYTES:]
+    return _rest(read, prefix, size_bytes_max)
 
 
-def _rest(read: Callable[[int], bytes], begun: bytes, size_bytes_max: int) -> bytes:
-    """The message that begins with these bytes, which include its length."""
-    (size,) = LENGTH.unpack_from(begun)
+def _rest(read: Callable[[int], bytes], prefix: bytes, size_bytes_max: int) -> bytes:
+    """Read the rest of a message and return its payload. ``prefix`` holds its first bytes, including the length."""
+    (size,) = LENGTH.unpack_from(prefix)
     if size > size_bytes_max:
         raise ValueError(f"a message of {size:,} bytes; at most {size_bytes_max:,} are read")
-    data = begun[_LENGTH_BYTES:]
+    data = prefix[_LENGTH_BYTES:]
     if len(data) > size:
         raise ValueError(f"a message of {size:,} bytes, and {len(data) - size:,} more after it")
     return data if len(data) == size else data + _exactly(read, size - len(data))
 
 
 def _exactly(read: Callable[[int], bytes], size: int) -> bytes:
-    found = bytearray()
-    while len(found) < size:
-        piece = read(min(size - len(found), 1 << 20))
+    received = bytearray()
+    while len(received) < size:
+        piece = read(min(size - len(received), 1 << 20))
         if not piece:
             raise EOFError
-        found += piece
-    return bytes(found)
+        received += piece
+    return bytes(received)

@@ -1,4 +1,4 @@
-"""Python's garbage collector, where it would take a tenth of the time or more."""
+"""Tunes Python's garbage collector for workloads in which it would take a tenth of the run time or more."""
 
 from __future__ import annotations
 
@@ -8,15 +8,18 @@ from collections.abc import Iterator
 from typing import Final
 
 COLLECTED_AFTER: Final = 50_000
-"""New objects, before garbage is looked for."""
+"""The number of new objects that triggers a garbage collection within :func:`fewer_collections`."""
 
 FROZEN_BY_PYTHON_MAX: Final = 2_000
-"""Python 3.12 sets a few hundred objects aside by itself. A program that does so has several times as many."""
+"""The number of frozen objects above which the program must have called ``gc.freeze`` itself.
+
+Python 3.12 freezes a few hundred objects on its own. A program that calls it freezes several times as many.
+"""
 
 
 @contextlib.contextmanager
 def fewer_collections() -> Iterator[None]:
-    """For work that makes millions of objects and keeps them."""
+    """Run the garbage collector less often within the block, for work that creates and keeps millions of objects."""
     usual = gc.get_threshold()
     gc.set_threshold(max(usual[0], COLLECTED_AFTER) if usual[0] else 0, *usual[1:])
     try:
@@ -27,14 +30,15 @@ def fewer_collections() -> Iterator[None]:
 
 @contextlib.contextmanager
 def only_new_garbage() -> Iterator[None]:
-    """For work that leaves many closed worlds: to free them, the collector need not look at all that was there before.
+    """Freeze all existing objects during the block, so that the garbage collector scans only new ones.
 
-    It has no effect if the program has set objects aside itself (``gc.freeze``), as those would come back at the end.
+    This speeds up work that discards many finished simulations. It has no effect if the program has called
+    ``gc.freeze`` itself, because its objects would be unfrozen at the end.
     """
     if gc.get_freeze_count() > FROZEN_BY_PYTHON_MAX:
         yield
         return
-    gc.collect()  # or garbage of the time before would be set aside again and again
+    gc.collect()  # Otherwise older garbage would be frozen again on every call, and never freed.
     gc.freeze()
     try:
         yield

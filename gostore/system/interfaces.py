@@ -1,4 +1,4 @@
-"""By which address other hosts can reach this one, when a node listens on all of them."""
+"""Finds the address at which other hosts can reach a node that listens on all network interfaces."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from typing import Final
 
 ALL: Final = ("0.0.0.0", "::")  # noqa: S104 - what a user may write for "everywhere"
 
-_SIOCGIFADDR: Final = 0x8915  # of Linux, as is the table below
+_SIOCGIFADDR: Final = 0x8915  # This ioctl and the table below exist only on Linux.
 _TABLE_V6: Final = Path("/proc/net/if_inet6")
 _GLOBAL_SCOPE: Final = "00"
 
 _INNER: Final = ("lo", "docker", "br-", "veth", "virbr", "cni", "flannel")
-"""Interfaces that lead to containers and virtual machines of this host, by the beginning of their names."""
+"""Name prefixes of the interfaces that other hosts cannot reach: loopback, containers and virtual machines."""
 
 
 def own_address(host: str) -> str:
-    """The address to tell others for a node that listens at ``host``.
+    """Return the address that a node listening on ``host`` should advertise to others.
 
-    That is ``host`` itself, unless it means all addresses: then the first one of an interface to the outside, and
-    loopback when there is none. Where this guess is wrong, the setting ``advertise`` names the right one.
+    This is ``host`` itself, unless it is a wildcard. Then it is the first address of an external interface, or loopback
+    if there is none. If this guess is wrong, the setting ``advertise`` overrides it.
     """
     if host not in ALL:
         return host
@@ -42,12 +42,12 @@ def _addresses_v4() -> Iterator[str]:
                     continue
                 try:
                     answer = fcntl.ioctl(asker.fileno(), _SIOCGIFADDR, struct.pack("256s", name.encode()[:15]))
-                except OSError:  # it has no address
+                except OSError:  # The interface has no IPv4 address.
                     continue
                 yield socket.inet_ntoa(answer[20:24])
     except (ImportError, OSError, AttributeError):
         pass
-    # Elsewhere than on Linux: what the host's own name stands for.
+    # Fallback for systems other than Linux: resolve the host name.
     try:
         for entry in socket.getaddrinfo(socket.gethostname(), None, socket.AF_INET):
             if not ipaddress.ip_address(entry[4][0]).is_loopback:

@@ -1,7 +1,8 @@
-"""An extension of IPython, loaded by every kernel of the environment that GoStore is installed in.
+"""An IPython extension that puts the ``gostore`` command on the ``PATH`` of notebook cells.
 
-``!gostore`` then finds the command wherever ``import gostore`` finds the package, also when JupyterLab was started by
-its path, without the environment's programs in ``PATH``. ``pyproject.toml`` installs the configuration that names it.
+Every kernel of the environment in which GoStore is installed loads it. ``!gostore`` then works wherever
+``import gostore`` does, even if JupyterLab was started by its full path, without the environment's programs in
+``PATH``. ``pyproject.toml`` installs the configuration that enables the extension.
 """
 
 from __future__ import annotations
@@ -13,6 +14,6 @@ from typing import Any
 
 
 def load_ipython_extension(_ipython: Any) -> None:
-    """Let cells find the command; another ``gostore`` that the user has chosen comes first."""
+    """Append the environment's script directory to ``PATH``, unless a ``gostore`` command is already on it."""
     if shutil.which("gostore") is None:
         os.environ["PATH"] = os.pathsep.join([os.environ.get("PATH", os.defpath), sysconfig.get_path("scripts")])

@@ -1,4 +1,4 @@
-"""Functions of the C library that Python does not offer."""
+"""Access to functions of the C library that Python's standard library does not expose."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 
 def function(name: str) -> Any:
-    """None where there is no such function, and on other systems than Linux."""
+    """Return the C library's function with this name, or None if it is missing or the system is not Linux."""
     if not sys.platform.startswith("linux"):
         return None
     try:

@@ -1,4 +1,4 @@
-"""A child process that ends with its parent, also when the parent is killed and when the child is stopped."""
+"""Makes a child process exit when its parent dies, even if the parent is killed or the child is stopped."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ STATUS_ORPHANED = 71
 
 
 _prctl = libc.function("prctl")
-"""Loaded once in the parent, so that a forked child only calls it."""
+"""The C library's ``prctl``, or None. It is loaded in the parent, so that a forked child need not load it."""
 
 
 def prctl(option: int, argument: int) -> bool:
-    """Whether the kernel has done it; only Linux can."""
+    """Call Linux's ``prctl`` and return whether it succeeded. Returns False on other systems."""
     return _prctl is not None and _prctl(option, argument, 0, 0, 0) == 0
 
 
 def die_with_parent(parent: int, life_fd: int) -> None:
-    """Tie this process to its parent, whose process id was taken before the fork.
+    """Make this process exit when its parent dies. ``parent`` is the parent's process id, obtained before the fork.
 
-    ``life_fd``: the reading end of a pipe whose writing end only the parent holds; its end is the sign where the kernel
-    cannot do it. (That needs a thread that runs: a stopped child ends when it is continued.)
+    ``life_fd`` is the read end of a pipe whose write end only the parent holds. Without ``PR_SET_PDEATHSIG``, a thread
+    waits for that pipe to close; a stopped child then exits only once it is continued.
     """
     if prctl(PR_SET_PDEATHSIG, signal.SIGKILL):
-        # The parent may have died before the kernel was asked.
+        # The parent may have died before the prctl call.
         if os.getppid() != parent:
             os._exit(STATUS_ORPHANED)
         os.close(life_fd)
@@ -38,9 +38,9 @@ def die_with_parent(parent: int, life_fd: int) -> None:
 
 
 def end_with(pipe: int) -> None:
-    """End this process, whatever it does then, when nothing can write into the pipe any more."""
+    """Start a thread that terminates this process as soon as all write ends of the pipe are closed."""
     watched = select.poll()
-    watched.register(pipe, 0)  # a hang-up is reported without being asked for
+    watched.register(pipe, 0)  # A hang-up is reported even with an empty event mask.
 
     def watch() -> None:
         watched.poll()

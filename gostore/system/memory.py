@@ -1,4 +1,4 @@
-"""How much memory this machine and this container still have."""
+"""Determines how much memory is still available to this process, on the machine and within its cgroup limits."""
 
 from __future__ import annotations
 
@@ -13,41 +13,47 @@ _CGROUPS: Final = (
         ("total_active_file", "total_inactive_file"),
     ),
 )  # fmt: skip
-"""Of containers and systemd's units, in both versions of control groups: where they are, the files with the limit and
-the use, and what ``memory.stat`` calls the cached files in it, which the kernel gives back when memory is short."""
+"""Where cgroups v2 and v1, which containers and systemd units use, report memory.
+
+Each entry has the mount point, the files with the limit and the usage, and the keys in ``memory.stat`` for the page
+cache, which the kernel reclaims when memory is short.
+"""
 
 
 def free_bytes(system: Path = Path("/")) -> int:
-    """Memory that this machine and this container still have; a lot where neither tells."""
-    found, root = [1 << 62], system.as_posix().rstrip("/")
+    """Return the available memory in bytes: the minimum over machine and cgroups, or a huge number if unknown."""
+    candidates, root = [1 << 62], system.as_posix().rstrip("/")
     with contextlib.suppress(OSError, ValueError, IndexError):
-        found.append(int(_text(f"{root}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
+        candidates.append(int(_text(f"{root}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
     for folder in _groups(root):
         for top, limit, used, cached in _CGROUPS:
             with contextlib.suppress(OSError, ValueError):
                 group = f"{root}/{top}/{folder}"
                 free = int(_text(f"{group}/{limit}")) - int(_text(f"{group}/{used}"))
-                if free < min(found):
-                    found.append(free + _cached_bytes(f"{group}/memory.stat", cached))
-    return max(0, min(found))
+                if free < min(candidates):
+                    candidates.append(free + _cached_bytes(f"{group}/memory.stat", cached))
+    return max(0, min(candidates))
 
 
 def _text(file: str) -> str:
-    """Read without pathlib, which is slower: each simulation of a protocol reads these files."""
+    """Return a file's text. This avoids the slower pathlib, because every protocol simulation reads these files."""
     with open(file, "rb", buffering=0) as opened:
         return opened.readall().decode(errors="replace")
 
 
 def _groups(root: str) -> dict[str, None]:
-    """The control groups of this process, each of which may have a limit; a container's own is the topmost."""
-    found = {"": None}
+    """Return the paths of this process's cgroups and their ancestors, each of which may have a memory limit.
+
+    Inside a container, the container's own cgroup is the root.
+    """
+    paths = {"": None}
     with contextlib.suppress(OSError):
         for line in _text(f"{root}/proc/self/cgroup").splitlines():
             path = line.split(":", 2)[-1].strip("/")
             while path:
-                found[path] = None
+                paths[path] = None
                 path = path.rpartition("/")[0]
-    return found
+    return paths
 
 
 def _cached_bytes(file: str, names: tuple[str, ...]) -> int:

@@ -1,7 +1,7 @@
-"""Files of the user's that have the name of one of Python's own modules, such as a ``random.py`` beside the notebook.
+"""Keeps a user's file, such as a ``random.py`` next to the notebook, from shadowing a standard library module.
 
-Python looks for modules in the folder of the program first, so any library that imports ``random`` later would get the
-user's file, and fail. After ``import gostore``, only the user's own code finds such a file.
+Python searches the program's directory first, so any library that imports ``random`` later would get the user's file
+and fail. After ``import gostore``, only the user's own code finds such a file.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import os
 import sys
 from importlib.machinery import PathFinder
 
-# Until the finder is installed, import no module here that a file of the user could replace.
+# Until the finder is installed, import no module here that a user's file could shadow.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
@@ -18,17 +18,17 @@ if TYPE_CHECKING:
     from typing import Final
 
 PYTHON: Final = [os.path.dirname(os.__file__), os.path.join(os.path.dirname(os.__file__), "lib-dynload")]
-"""Where Python has its modules."""
+"""The directories of the standard library."""
 
 _INSTALLED: Final = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{os.sep}")
 _GOSTORE: Final = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 
 _given: dict[str, str] = {}
-"""Name -> the user's file that has it in this process, for all that import it."""
+"""The user's files, by module name, that :func:`take` has set to replace a standard module for all importers."""
 
 
 class OwnNames:
-    """A finder that gives Python's modules to all code but the user's."""
+    """An import finder that resolves standard module names to the standard library, except in the user's own code."""
 
     @staticmethod
     def find_spec(name: str, path: object = None, target: ModuleType | None = None) -> ModuleSpec | None:
@@ -38,47 +38,47 @@ class OwnNames:
             from importlib.util import spec_from_file_location
 
             return spec_from_file_location(name, _given[name])
-        return None if _is_users(sys._getframe(1)) else PathFinder.find_spec(name, PYTHON)
+        return None if _imported_by_user(sys._getframe(1)) else PathFinder.find_spec(name, PYTHON)
 
 
-def _is_users(frame: FrameType | None) -> bool:
-    """Whether the import comes from the user's code."""
+def _imported_by_user(frame: FrameType | None) -> bool:
+    """Return whether the import statement that led to ``frame`` is in the user's code."""
     while frame is not None:
         file = frame.f_code.co_filename
         if not file.startswith("<frozen importlib") and not file.startswith(os.path.join(PYTHON[0], "importlib")):
-            return _is_theirs(file)
+            return _is_user_file(file)
         frame = frame.f_back
     return False
 
 
-def _is_theirs(file: str) -> bool:
+def _is_user_file(file: str) -> bool:
     return not (file.startswith((PYTHON[0], _GOSTORE, "<frozen")) or any(part in file for part in _INSTALLED))
 
 
 def install() -> None:
-    """Put the finder before Python's own, and warn of what it cannot help: a file that was imported before."""
+    """Install the finder ahead of Python's path finder, and warn if a shadowing file has already been imported."""
     if OwnNames not in sys.meta_path:
-        place = sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else len(sys.meta_path)
-        sys.meta_path.insert(place, OwnNames)
+        index = sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else len(sys.meta_path)
+        sys.meta_path.insert(index, OwnNames)
     if files := " and ".join(taken().values()):
         import warnings
 
-        told = f"{files} has the name of a module of Python's; rename the file if GoStore fails for lack of that one"
-        warnings.warn(told, stacklevel=3)
+        message = f"{files} has the name of a standard library module; rename the file if GoStore fails because of it"
+        warnings.warn(message, stacklevel=3)
 
 
 def taken() -> dict[str, str]:
-    """The names of Python's modules that files of the user's have in this process, with these files."""
-    found = {}
+    """Return the user's files that were imported in place of a standard module in this process, by module name."""
+    files = {}
     for name in sorted(sys.stdlib_module_names & sys.modules.keys()):
         file = getattr(sys.modules[name], "__file__", None)
-        if file and _is_theirs(file):
-            found[name] = file
-    return found
+        if file and _is_user_file(file):
+            files[name] = file
+    return files
 
 
 def take(files: dict[str, str]) -> None:
-    """Let the user's files have their names in this process, as in another one (:func:`taken`)."""
+    """Make these files shadow standard modules here, as they do in the process where :func:`taken` listed them."""
     _given.update(files)
     for name in files:
         sys.modules.pop(name, None)

@@ -1,7 +1,7 @@
-"""Jobs in other processes: the rows of a sweep, the seeds of a soak, the submissions of a course.
+"""A crash-tolerant process pool, for the rows of a sweep, the seeds of a soak test and the submissions of a course.
 
-A process that dies takes one job with it, the one it was at; a new process goes on with the rest. (A pool of the
-standard library breaks as a whole then, and needs a main module that can be imported, which a notebook is not.)
+If a worker process dies, only its current job is lost, and a new process continues with the rest. (The standard
+library's pool breaks as a whole in that case. It also needs an importable main module, which a notebook lacks.)
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.system import frames, lifeline, own_names, python
 
 BATCH_S: Final = 0.1
-"""About how much work a process is given at a time; short jobs are sent together."""
+"""The target duration of one batch of jobs for a worker process, in seconds. Short jobs are sent together."""
 
 BATCH_MAX: Final = 200
 
 STOP_TIMEOUT_S: Final = 2.0
 
 LAST_WORDS_MAX: Final = 1_000
-"""Characters of the output of a process that did not start."""
+"""The maximum number of characters of stderr to quote when a worker process fails to start."""
 
 _BOOT: Final = (
     "import json; sys.path.extend(place for place in json.loads(sys.argv[1]) if place not in sys.path); "
@@ -45,19 +45,22 @@ Job = TypeVar("Job")
 Result = TypeVar("Result")
 
 Prepare = Callable[[], Callable[[Job], Result]]
-"""Called once in each process. It returns the function that does a job there."""
+"""A setup function that is called once in each worker process, and returns the function that runs a job there."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lost:
-    """What a job has instead of a result if its process ended or took too long. Another try may succeed."""
+    """The outcome of a job whose worker process died or timed out. A retry may succeed.
+
+    ``why`` is the reason, and ``after_s`` the time for which the job had run.
+    """
 
     why: str
     after_s: float
 
 
 class Worker(Generic[Job, Result]):
-    """One process, used by one thread. ``prepare`` is pickled."""
+    """Runs jobs in one child process, which it starts on demand. Use it from one thread. ``prepare`` is pickled."""
 
     def __init__(self, prepare: Prepare[Job, Result]) -> None:
         self._prepare = prepare
@@ -65,13 +68,14 @@ class Worker(Generic[Job, Result]):
         self._stopped = False
 
     def run(self, jobs: Sequence[Job], timeout_s: float | None = None) -> list[tuple[Job, Result | Lost]]:
-        """Do the jobs in order, each within ``timeout_s``. Those behind a lost one are left to the caller.
+        """Run the jobs in order, each within ``timeout_s``, and return ``(job, result)`` pairs.
 
-        Raises what ``prepare`` or a job raises, and :class:`BadRequest` if no process starts.
+        The list ends at the first lost job; the caller must resubmit the rest. Raises any exception of ``prepare`` or
+        of a job, and :class:`BadRequest` if the process does not start.
         """
         process = self._process or self._start()
         answers: Any = process.stdout
-        found: list[tuple[Job, Result | Lost]] = []
+        results: list[tuple[Job, Result | Lost]] = []
         begin = time.monotonic()
         try:
             _send(process.stdin, jobs)
@@ -79,25 +83,25 @@ class Worker(Generic[Job, Result]):
                 begin = time.monotonic()
                 if timeout_s is not None and not select.select([answers], [], [], timeout_s)[0]:
                     self._kill()
-                    found.append((job, Lost(f"Timeout: still running after {timeout_s:g} s", timeout_s)))
+                    results.append((job, Lost(f"Timeout: still running after {timeout_s:g} s", timeout_s)))
                     break
-                found.append((job, _answer(answers)))
+                results.append((job, _answer(answers)))
         except (EOFError, BrokenPipeError):
-            found.append((jobs[len(found)], Lost(f"its process {self._end()}", time.monotonic() - begin)))
-        return found
+            results.append((jobs[len(results)], Lost(f"its process {self._end()}", time.monotonic() - begin)))
+        return results
 
     def _start(self) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(
             python.command(_BOOT, json.dumps(python.places())),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,  # until the process has started
-            bufsize=0,  # `select` does not see an answer that a buffer has already taken from the pipe
-            env={**os.environ, "PYTHONHASHSEED": "0"},  # code that iterates over a set gives the same result everywhere
-            start_new_session=True,  # an interrupt goes to the whole process group of a terminal or a notebook
+            stderr=subprocess.PIPE,  # Only read for errors during the start.
+            bufsize=0,  # `select` cannot see a reply that is already in a buffer.
+            env={**os.environ, "PYTHONHASHSEED": "0"},  # Iterating over a set gives the same order in all workers.
+            start_new_session=True,  # Ctrl-C in a terminal or notebook signals the whole process group.
         )
         self._process = process
-        if self._stopped:  # it was, while this process was being made
+        if self._stopped:  # stop() was called while the process was being created.
             self._end()
         try:
             _send(process.stdin, (sys.path, own_names.taken(), pickle.dumps(self._prepare)))
@@ -109,7 +113,7 @@ class Worker(Generic[Job, Result]):
         return process
 
     def _end(self) -> str:
-        """How the process ended, for people."""
+        """Close the pipes, wait for the process to exit or kill it, and return a description of how it exited."""
         process, self._process = self._process, None
         if process is None:
             return "was stopped"
@@ -125,7 +129,7 @@ class Worker(Generic[Job, Result]):
         return f"was ended by {name}" + (" (out of memory?)" if name == "SIGKILL" else "")
 
     def stop(self) -> None:
-        """End the process at once and permanently. May be called from another thread, and repeatedly."""
+        """Kill the process and prevent new ones. It is safe to call this repeatedly, and from another thread."""
         self._stopped = True
         self._kill()
 
@@ -146,7 +150,7 @@ def _receive(pipe: Any) -> Any:
 
 
 def _answer(pipe: Any) -> Any:
-    """The next result. Raises the error that came instead."""
+    """Receive the next result from a worker process, or raise the exception that it sent instead."""
     result, error = _receive(pipe)
     if error is not None:
         raise error
@@ -160,9 +164,10 @@ def _close(process: subprocess.Popen[bytes]) -> None:
 
 
 class Pool(Generic[Job, Result]):
-    """An iterator over (job, result or :class:`Lost`), in the order in which they are known. Raises as :class:`Worker`.
+    """Runs jobs in parallel worker processes, and yields ``(job, result or Lost)`` in completion order.
 
-    Use it as a context manager: its end ends the processes, also in the middle of a job.
+    Use it as a context manager: leaving the block kills the processes, even in the middle of a job. Iterating raises
+    the same errors as :meth:`Worker.run`.
     """
 
     def __init__(
@@ -170,10 +175,10 @@ class Pool(Generic[Job, Result]):
     ) -> None:
         self._todo = deque(jobs)
         self._timeout_s = timeout_s
-        self._found: queue.SimpleQueue[list[tuple[Job, Result | Lost]] | BaseException | None] = queue.SimpleQueue()
-        self._known: deque[tuple[Job, Result | Lost]] = deque()
+        self._messages: queue.SimpleQueue[list[tuple[Job, Result | Lost]] | BaseException | None] = queue.SimpleQueue()
+        self._results: deque[tuple[Job, Result | Lost]] = deque()
         self._workers = [Worker(prepare) for _ in range(min(processes, len(jobs)))]
-        self._threads = [threading.Thread(target=self._use, args=(worker,), daemon=True) for worker in self._workers]
+        self._threads = [threading.Thread(target=self._feed, args=(worker,), daemon=True) for worker in self._workers]
         self._running = len(self._threads)
         self._stopping = False
 
@@ -193,62 +198,62 @@ class Pool(Generic[Job, Result]):
         return self
 
     def __next__(self) -> tuple[Job, Result | Lost]:
-        while not self._known:
+        while not self._results:
             if not self._running:
                 raise StopIteration
             self._take()
-        return self._known.popleft()
+        return self._results.popleft()
 
     def finished(self) -> list[tuple[Job, Result | Lost]]:
-        """What the iterator would give without waiting."""
-        while not self._found.empty():
+        """Return the results that are available now, without waiting."""
+        while not self._messages.empty():
             self._take()
-        return [self._known.popleft() for _ in range(len(self._known))]
+        return [self._results.popleft() for _ in range(len(self._results))]
 
     def _take(self) -> None:
-        """Wait for the next report of a thread."""
-        found = self._found.get()
-        if found is None:
+        """Wait for the next message from a worker's thread: a batch of results, an exception, or its end."""
+        message = self._messages.get()
+        if message is None:
             self._running -= 1
-        elif isinstance(found, BaseException):
-            raise found
+        elif isinstance(message, BaseException):
+            raise message
         else:
-            self._known.extend(found)
+            self._results.extend(message)
 
     def begin_no_more(self) -> None:
-        """The iterator ends with the jobs that have begun."""
+        """Discard the queued jobs, so that iteration ends after those that have already been handed to workers."""
         self._todo.clear()
 
-    def _use(self, worker: Worker[Job, Result]) -> None:
-        """Give a process one batch after the other, in a thread of its own."""
+    def _feed(self, worker: Worker[Job, Result]) -> None:
+        """Feed batches of jobs to one worker until none are left. Each worker has a thread that runs this."""
         size = 1
         try:
             while not self._stopping and (batch := self._next(size)):
                 begin = time.monotonic()
-                found = worker.run(batch, self._timeout_s)
-                self._todo.extendleft(reversed(batch[len(found) :]))
-                self._found.put(found)
-                each_s = (time.monotonic() - begin) / len(found)
-                # The last jobs are shared out evenly, and a batch grows step by step: the next jobs may be long ones.
+                results = worker.run(batch, self._timeout_s)
+                self._todo.extendleft(reversed(batch[len(results) :]))
+                self._messages.put(results)
+                each_s = (time.monotonic() - begin) / len(results)
+                # Share the last jobs evenly, and grow batches gradually, because the next jobs may be long.
                 fair = len(self._todo) // (2 * len(self._workers)) + 1
                 size = max(1, min(int(BATCH_S / max(each_s, 1e-6)), 4 * size, BATCH_MAX, fair))
         except BaseException as error:
-            # Whoever reads the results raises it. After the end of the pool, it only says that the process was ended.
+            # The consumer raises it. During shutdown, it is only a consequence of killing the process.
             if not self._stopping:
-                self._found.put(error)
+                self._messages.put(error)
         finally:
-            self._found.put(None)
+            self._messages.put(None)
 
     def _next(self, size: int) -> list[Job]:
         batch: list[Job] = []
-        with contextlib.suppress(IndexError):  # another thread may take the last one
+        with contextlib.suppress(IndexError):  # Another thread may take the last job.
             while len(batch) < size:
                 batch.append(self._todo.popleft())
         return batch
 
 
 def serve() -> None:
-    """In the other process: do jobs until the input ends, which it also does when the parent dies."""
+    """Run the main loop of a worker process: execute jobs until the input is closed or the parent dies."""
     questions, answers = os.fdopen(os.dup(0), "rb", 0), os.fdopen(os.dup(1), "wb", 0)
     lifeline.end_with(questions.fileno())
     nothing = os.open(os.devnull, os.O_RDWR)
@@ -262,19 +267,23 @@ def serve() -> None:
         while True:
             for job in _receive(questions):
                 _send(answers, (do(job), None))
-    except Exception as error:  # raised again in the parent
-        with contextlib.suppress(BrokenPipeError):  # the end of the input is such an error, and nothing reads it
+    except Exception as error:  # The parent raises it again.
+        with contextlib.suppress(BrokenPipeError):  # If the error is the end of the input, the parent no longer reads.
             _send(answers, (None, _portable(error)))
 
 
 def _portable(error: Exception) -> Exception:
-    """The error with its stack; one that cannot be copied, as its constructor wants other arguments, as a text."""
+    """Prepare an exception for pickling to the parent, with its traceback as a note.
+
+    One that cannot be unpickled, for example because its constructor takes other arguments, is replaced by a
+    ``RuntimeError`` with the same text.
+    """
     if not isinstance(error, GoStoreError):
         error.add_note(traceback.format_exc())
     try:
         pickle.loads(pickle.dumps(error))  # noqa: S301 - our own
-    except Exception:  # whatever a class of the user raises there: the error itself is what matters
-        text = RuntimeError(f"{type(error).__name__}: {error}")
-        text.add_note(traceback.format_exc())
-        return text
+    except Exception:  # A user's class may raise anything here; only the first error matters.
+        substitute = RuntimeError(f"{type(error).__name__}: {error}")
+        substitute.add_note(traceback.format_exc())
+        return substitute
     return error

@@ -1,6 +1,6 @@
-"""Directories that only one user may write to, because their files are trusted and may be code.
+"""Creates and verifies directories that only the current user can write to, as their files are trusted as code.
 
-Light on purpose: a launch needs this before anything else is imported.
+This module keeps its imports small, because a launch needs it before anything else is imported.
 """
 
 from __future__ import annotations
@@ -15,9 +15,10 @@ _OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
 
 
 def make_private(setting: str, directory: Path) -> None:
-    """Make a directory for this user alone, or see to it that one which is there can be trusted.
+    """Create a directory with mode 0700, or make sure that an existing one can be trusted.
 
-    It must be this user's own; if others may write in it, that ends here. Raises :class:`ConfigError`, and ``OSError``.
+    An existing directory must belong to the current user, and loses any write permission for group and others. Raises
+    :class:`ConfigError` and ``OSError``.
     """
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     check_owner(setting, directory)
@@ -27,7 +28,7 @@ def make_private(setting: str, directory: Path) -> None:
 
 
 def check_owner(setting: str, path: Path) -> None:
-    """Raises :class:`ConfigError` if another user owns this file or directory. It need not exist."""
+    """Check that a path belongs to the current user, if it exists. Raises :class:`ConfigError` if it does not."""
     if not hasattr(os, "getuid"):
         return
     try:

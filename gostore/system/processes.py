@@ -1,4 +1,4 @@
-"""What Linux tells of other processes, and how many processors they leave free; little on other systems."""
+"""Reads process and CPU information from Linux's ``/proc`` and cgroups, with limited fallbacks on other systems."""
 
 from __future__ import annotations
 
@@ -11,29 +11,28 @@ from pathlib import Path
 from typing import Final
 
 STAT_BYTES_MAX: Final = 4096
-"""Several times the longest line of ``/proc/PID/stat``."""
+"""The number of bytes to read from ``/proc/PID/stat``: several times its longest possible line."""
 
 _SCHEDULED: Final = 2
-"""Of the clocks that Linux has for each process, the one that counts how long it has run."""
+"""Linux's ``CPUCLOCK_SCHED``: selects the per-process clock that counts the CPU time that the process has used."""
 
 _QUOTAS: Final = (("cpu.max",), ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"))
-"""Files of a container with the processor time that it may use in a period, and that period; in both versions of
-control groups."""
+"""The cgroup files (v2, then v1) that hold a container's CPU quota and the period to which it applies."""
 
 
 def processors(system: Path = Path("/")) -> int:
-    """Those that this process may use: a container or a batch system may allow fewer than there are."""
+    """Return the number of CPU cores that this process may use, given its affinity and its cgroup's quota."""
     allowed = getattr(os, "sched_getaffinity", None)
-    found = [len(allowed(0)) if allowed is not None else os.cpu_count() or 1]
+    limits = [len(allowed(0)) if allowed is not None else os.cpu_count() or 1]
     for files in _QUOTAS:
         with contextlib.suppress(OSError, ValueError):
             quota, period = (int(word) for file in files for word in _words(system / "sys/fs/cgroup" / file))
-            found += [math.ceil(quota / period)] if quota > 0 else []
-    return min(found)
+            limits += [math.ceil(quota / period)] if quota > 0 else []
+    return min(limits)
 
 
 def free_processors(system: Path = Path("/")) -> int:
-    """How many more processes could compute now, beside this one."""
+    """Return the number of idle CPU cores that are available for further processes, in addition to this one."""
     try:
         running = int(_words(system / "proc/loadavg")[3].partition("/")[0])
     except (OSError, ValueError, IndexError):
@@ -46,8 +45,10 @@ def _words(file: Path) -> list[str]:
 
 
 def stat_of(process: int | str) -> list[str]:
-    """What ``/proc/PID/stat`` says after the name of the program (``proc_pid_stat(5)``, from field 3 on); empty if the
-    process has ended."""
+    """Return the fields of ``/proc/PID/stat`` after the program's name, or an empty list if the process is gone.
+
+    These are the fields from 3 on in ``proc_pid_stat(5)``.
+    """
     try:
         with open(f"/proc/{process}/stat", "rb", buffering=0) as file:
             return file.read(STAT_BYTES_MAX).rpartition(b")")[2].decode().split()
@@ -56,27 +57,27 @@ def stat_of(process: int | str) -> list[str]:
 
 
 def processor_s(pid: int) -> float | None:
-    """Processor time of a process; None if it has ended, and where the system does not tell."""
+    """Return the CPU time that a process has used, in seconds, or None if it is gone or the system cannot report it."""
     if sys.platform == "linux":
-        with contextlib.suppress(OSError, OverflowError):  # a sandbox may lack such clocks
-            return time.clock_gettime(~pid << 3 | _SCHEDULED)  # as clock_getcpuclockid(3), which Python lacks
+        with contextlib.suppress(OSError, OverflowError):  # A sandbox may lack such clocks.
+            return time.clock_gettime(~pid << 3 | _SCHEDULED)  # Python lacks clock_getcpuclockid(3), so compute the id.
     stat = stat_of(pid)
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK") if stat else None
 
 
 def children() -> dict[int, list[int]]:
-    """Every process of the machine -> those that it has started."""
-    found: dict[int, list[int]] = {}
+    """Return the ids of the child processes of every process on the machine, by parent id."""
+    by_parent: dict[int, list[int]] = {}
     for name in os.listdir("/proc") if sys.platform == "linux" else []:
         if name.isdigit() and (stat := stat_of(name)):
-            found.setdefault(int(stat[1]), []).append(int(name))
-    return found
+            by_parent.setdefault(int(stat[1]), []).append(int(name))
+    return by_parent
 
 
 def descendants(pid: int) -> list[int]:
-    """The processes that a process has started, and those that these have started."""
-    below = children()
-    found = list(below.get(pid, []))
-    for one in found:
-        found += below.get(one, [])
-    return found
+    """Return the ids of all descendants of a process: its children, their children, and so on."""
+    by_parent = children()
+    pids = list(by_parent.get(pid, []))
+    for descendant in pids:
+        pids += by_parent.get(descendant, [])
+    return pids

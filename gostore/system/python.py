@@ -1,4 +1,7 @@
-"""Starts another Python that finds GoStore where this one has it, and no file of the user's instead of Python's own."""
+"""Builds the command line for a child Python interpreter.
+
+The child imports the same GoStore as this process, and no file of the user shadows its standard library.
+"""
 
 from __future__ import annotations
 
@@ -7,16 +10,19 @@ import sys
 
 from gostore.system.package_root import PACKAGE_ROOT
 
-# The root of this very package comes first if it is not found anyway: a notebook may have it from a path of its own.
+# Prepend this package's root unless it is on the path already: a notebook may have imported it from a custom path.
 _BOOT = "import sys; root = sys.argv.pop(1); root in sys.path or sys.path.insert(0, root); "
 
 
 def command(code: str, *arguments: str) -> list[str]:
-    """The command line that runs ``code`` with these arguments in ``sys.argv``."""
-    # -P: a `random.py` in the working directory is the user's, not ours.
-    return [sys.executable, "-P", "-c", _BOOT + code, str(PACKAGE_ROOT.resolve().parent), *arguments]
+    """Return the command line that runs ``code`` in a new interpreter, with these arguments in ``sys.argv``."""
+    # -P keeps a user's `random.py` in the working directory from shadowing the standard module.
+    return [sys.executable, "-P", "-c", _BOOT + code, str(Path(__file__).resolve().parents[2]), *arguments]
 
 
 def places() -> list[str]:
-    """Where this process finds modules. They come last in another one, until it has loaded what it needs itself."""
-    return [os.path.abspath(place) for place in sys.path if os.path.isdir(place or ".")]
+    """Return the directories of this process's module search path, as absolute paths.
+
+    A child appends them to its own path, so that they cannot shadow the modules that it loads at its start.
+    """
+    return [os.path.abspath(entry) for entry in sys.path if os.path.isdir(entry or ".")]

@@ -1,7 +1,7 @@
-"""Processes that take turns run fastest on one processor.
+"""Pins processes that run alternately to one CPU core, where they run fastest.
 
-The system wakes a process on a processor that is idle. That one has to leave its sleep first, and its caches are cold.
-For short questions and answers on a pipe, this is a third of all the time.
+The scheduler wakes a process on an idle core, which must first leave its sleep state and has cold caches. For short
+requests and replies over a pipe, this takes a third of the total time.
 """
 
 from __future__ import annotations
@@ -13,33 +13,33 @@ from typing import Final
 
 from gostore.system import libc
 
-_present_processor: Final = libc.function("sched_getcpu")
+_current_cpu: Final = libc.function("sched_getcpu")
 
 
 @contextlib.contextmanager
 def on_one_processor(others: Sequence[int]) -> Iterator[None]:
-    """Keep this thread on its present processor, and move these processes there. It has no effect where that cannot be.
+    """Pin this thread and the processes ``others`` to the current CPU core during the block, if that is possible.
 
-    Start no thread or process within it, which would stay there, too. Keep it short, and enter it again: in between the
-    system can move this thread away from a processor that has become busy.
+    Do not start a thread or process in the block, because it would stay pinned. Keep the block short and re-enter it,
+    so that in between the scheduler can move this thread away from a busy core.
     """
     allowed = _bind(others)
     try:
         yield
     finally:
         if allowed:
-            with contextlib.suppress(OSError):  # a container may have been given other processors meanwhile
+            with contextlib.suppress(OSError):  # The container may have been given other cores meanwhile.
                 os.sched_setaffinity(0, allowed)
 
 
 def _bind(others: Sequence[int]) -> set[int]:
-    """The processors that this thread was allowed; none if it was not bound."""
-    if not others or _present_processor is None:
+    """Pin this thread and ``others`` to the current core. Return its previous affinity, or an empty set on failure."""
+    if not others or _current_cpu is None:
         return set()
     try:
-        allowed, here = os.sched_getaffinity(0), {_present_processor()}
+        allowed, here = os.sched_getaffinity(0), {_current_cpu()}
         for process in (*others, 0):
             os.sched_setaffinity(process, here)
-    except (OSError, ValueError):  # a process of another user, or one that has ended
+    except (OSError, ValueError):  # The process belongs to another user, or has exited.
         return set()
     return allowed

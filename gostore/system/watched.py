@@ -1,4 +1,4 @@
-"""One line that a program shows, and replaces, while a person watches: on a terminal or in a notebook."""
+"""A progress line that is updated in place, for programs that run in a terminal or a notebook."""
 
 from __future__ import annotations
 
@@ -7,20 +7,24 @@ import time
 from typing import Any, Final
 
 REDRAWN_S: Final = 0.2
-"""The shortest time between two changes. In a notebook, each is a message to the browser."""
+"""The minimum interval between updates of the status line, in seconds. In a notebook, each is a browser message."""
 
 
 def is_notebook() -> bool:
+    """Return whether output goes to a notebook."""
     return type(sys.stderr).__module__.startswith("ipykernel")
 
 
 def is_watched() -> bool:
-    """Whether a person sees what the program writes."""
+    """Return whether stderr is interactive: a terminal or a notebook."""
     return sys.stderr.isatty() or is_notebook()
 
 
 class StatusLine:
-    """Nothing stays of it after :meth:`clear`, also in a saved notebook."""
+    """A single line of progress text that is updated in place, in a terminal or a notebook.
+
+    :meth:`clear` removes it completely, also from a saved notebook.
+    """
 
     def __init__(self) -> None:
         self._drawn_s = 0.0
@@ -28,7 +32,7 @@ class StatusLine:
         self._width = 0
 
     def show(self, text: str) -> None:
-        """Replace the line. ``text`` may be HTML in a notebook. Calls that follow each other too fast do nothing."""
+        """Replace the line's text, which may be HTML in a notebook. Updates within :data:`REDRAWN_S` are skipped."""
         if time.monotonic() > self._drawn_s + REDRAWN_S:
             self._drawn_s = time.monotonic()
             self._draw(text)

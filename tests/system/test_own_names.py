@@ -57,4 +57,6 @@ def test_a_sweep_of_a_function_in_such_a_file(tmp_path: Path) -> None:
 def test_a_file_that_was_imported_before_is_named(tmp_path: Path) -> None:
     (tmp_path / "random.py").write_text("")
     (tmp_path / "program.py").write_text("import random\nimport gostore as gs\ngs.simulate(1)\n")
-    assert f"{tmp_path}/random.py has the name of a module of Python's" in run(tmp_path, sys.executable, "program.py")
+    assert f"{tmp_path}/random.py has the name of a standard library module" in run(
+        tmp_path, sys.executable, "program.py"
+    )
