@@ -1,4 +1,4 @@
-"""The command line as a user meets it: real processes, the last line JSON, one clear error."""
+"""End-to-end tests of the command line, with real processes: results, JSON output and error messages."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def figures(*arguments: str) -> dict[str, Any]:
 
 @contextmanager
 def up(path: Path, *arguments: str) -> Iterator[dict[str, Any]]:
-    """``gostore up`` in a process of its own; ended with Ctrl-C, as a user would."""
+    """Run ``gostore up`` in a subprocess, yield its JSON output, and stop it with Ctrl-C as a user would."""
     process = subprocess.Popen(
         [*COMMAND, "up", *arguments, "--path", str(path), "--json"], stdout=subprocess.PIPE, text=True
     )
@@ -328,7 +328,7 @@ def test_accessors() -> None:
 
 
 def test_every_command_can_be_called() -> None:
-    """One that is written and not listed in ``gostore.cli`` would exist in the documents only."""
+    """A command that is defined but not registered in ``gostore.cli`` could not be run."""
     reached: set[int] = set()
     groups: list[click.Command] = [main]
     while groups:

@@ -1,4 +1,4 @@
-"""Whatever others have named is text in a terminal, never an instruction."""
+"""Tests of the CLI helpers: untrusted names are escaped in a terminal, and errors are reported clearly."""
 
 from __future__ import annotations
 

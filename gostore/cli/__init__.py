@@ -1,6 +1,7 @@
-"""The command line. Every command takes ``--json``: its last line is then one JSON object with the figures.
+"""The ``gostore`` command line. With ``--json``, a command's last line of output is a JSON object with its results.
 
-A command lives in the module of its subject and is listed here. Modules import what a command needs when it runs.
+Each command is defined in the module for its topic and registered here. A command imports its dependencies only when it
+runs.
 """
 
 import click

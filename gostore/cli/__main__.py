@@ -1,4 +1,4 @@
-"""``python -m gostore.cli``: the command line where its script is not on the path."""
+"""Runs the command line as ``python -m gostore.cli``, for when the ``gostore`` script is not on the path."""
 
 from gostore.cli import main
 

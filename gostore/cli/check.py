@@ -1,4 +1,4 @@
-"""``gostore check``: judge a recorded history."""
+"""``gostore check``: checks a recorded history for linearizability or serializability."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ from gostore.core.errors import BadRequest
 NOT_FINE: Final = 1
 UNREADABLE: Final = 2
 UNKNOWN: Final = 3
-"""Exit statuses. Click, too, ends with 2 when the command line is wrong."""
+"""The exit status for an inconclusive check. 1 is a violation; 2 is unreadable input, as for click's usage errors."""
 
 
 class Unreadable(click.ClickException):
-    """The history, or what the command line says of it, cannot be read. A status of 1 always means a violation."""
+    """The error for a history or an option that cannot be read. It exits with 2, so that 1 always means a violation."""
 
     exit_code = UNREADABLE
 
 
 @contextmanager
 def unreadable() -> Iterator[None]:
-    """Turn every error into :class:`Unreadable`."""
+    """Convert every click error in the block into :class:`Unreadable`."""
     try:
         yield
     except click.ClickException as error:
@@ -39,27 +39,27 @@ def unreadable() -> Iterator[None]:
 @click.command()
 @click.argument("file", type=INPUT_FILE)
 @click.option(
-    "--format", "form", default="auto", show_default=True, help="The first operation says which.",
+    "--format", "form", default="auto", show_default=True, help="The format of FILE; auto detects it.",
     type=click.Choice(["auto", "gostore", "jepsen", "key-value"]),
 )  # fmt: skip
 @click.option(
     "--model", metavar="NAME",
-    help="What the operations mean: register, key_value, lock, queue, set, log, counter, or FILE.py:CLASS with step.",
+    help="The data model: register, key_value, lock, queue, set, log, counter, or FILE.py:CLASS with a step method.",
 )  # fmt: skip
-@click.option("--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Bound for each key.")
-@click.option("--strict", is_flag=True, help="Transactions must also respect the order of real time.")
+@click.option("--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Search limit per key.")
+@click.option("--strict", is_flag=True, help="Check strict serializability: transactions must respect real-time order.")
 @click.option(
     "--refused-cas", is_flag=True,
-    help="A :fail of a :cas means that the register held another value. (Jepsen's rule: it did not take place.)",
+    help="Treat a failed :cas as proof that the register held another value. In Jepsen (the default) it has no effect.",
 )  # fmt: skip
 @click.option(
     "--nil-unknown",
     is_flag=True,
-    help="A read that returned nil tells nothing, as in Knossos. (Here: it found nothing.)",
+    help="Treat a read of nil as an unknown value, as Knossos does. By default it means that there was no value.",
 )
 @click.option(
     "--initial", metavar="VALUE",
-    help="What every key holds at first, as JSON or as plain text. By default the history shows it.",
+    help="The initial value of every key, as JSON or plain text. By default it is inferred from the history.",
 )  # fmt: skip
 @unreadable()
 @command
@@ -73,10 +73,10 @@ def check(
     nil_unknown: bool,
     initial: str | None,
 ) -> None:
-    """Judge a recorded history, of GoStore, Jepsen, Knossos, Elle or Maelstrom.
+    """Check a recorded history from GoStore, Jepsen, Knossos, Elle or Maelstrom for consistency violations.
 
-    Exit status 0: it is fine; 1: it is not; 2: the file or an option cannot be read; 3: unknown, for example because
-    there is no answer within the bound.
+    The exit status is 0 if the history is valid, 1 for a violation, 2 if the file or an option cannot be read, and 3 if
+    the result is unknown, for example because the search reached its limit.
     """
     from gostore.check import judge, read_history
     from gostore.check.initial import FROM_HISTORY
@@ -84,26 +84,26 @@ def check(
     from gostore.check.requests import MODEL, as_model
 
     begin = time.perf_counter()
-    own = OwnModel(_class(model)) if model is not None and ".py:" in model else None
+    custom_model = OwnModel(_class(model)) if model is not None and ".py:" in model else None
     with file.open("rb") as lines:
         history = read_history(
-            lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=own or model
+            lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=custom_model or model
         )
     if history.model == MODEL:
         if model is None:
             raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
-        history = as_model(history, own or model)
-    result = judge(history, own or model, strict, steps, FROM_HISTORY if initial is None else _value(initial))
+        history = as_model(history, custom_model or model)
+    result = judge(history, custom_model or model, strict, steps, FROM_HISTORY if initial is None else _value(initial))
     wall_s = round(time.perf_counter() - begin, 6)
     click.echo(plain(result.text(), lines=True))
-    figures: dict[str, Any] = {"verdict": result.verdict.value, "ops": len(history), "wall_s": wall_s}
-    print_json(figures | {"file": str(file), "model": history.model} | result.figures())
+    summary: dict[str, Any] = {"verdict": result.verdict.value, "ops": len(history), "wall_s": wall_s}
+    print_json(summary | {"file": str(file), "model": history.model} | result.figures())
     if not result.fine:
         sys.exit(UNKNOWN if result.verdict.value == "unknown" else NOT_FINE)
 
 
 def _value(text: str) -> Any:
-    """A value on the command line: JSON, else the text itself. ``nil`` is null, as in histories of Jepsen."""
+    """Parse a command-line value as JSON, or else keep it as a string. ``nil`` gives None, as in Jepsen histories."""
     if text == "nil":
         return None
     try:
@@ -113,7 +113,7 @@ def _value(text: str) -> Any:
 
 
 def _class(named: str) -> Any:
-    """The class of ``FILE.py:CLASS``. Raises :class:`BadRequest` if there is none."""
+    """Load the class that ``FILE.py:CLASS`` names. Raises :class:`BadRequest` if that fails."""
     import runpy
 
     file, _, name = named.rpartition(":")

@@ -1,4 +1,4 @@
-"""Clusters and nodes: demo, up, node, recover, remove, token."""
+"""The commands that run and administer clusters and nodes: demo, up, add, node, recover, remove and token."""
 
 from __future__ import annotations
 
@@ -22,18 +22,18 @@ from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.install import how_to_install
 
 LOOK_S: Final = 0.5
-"""How often `gostore up` looks whether a node has ended."""
+"""The interval at which ``gostore up`` checks for crashed nodes, in seconds."""
 
 LOG_LINES: Final = 3
-"""Of the log of such a node that are shown."""
+"""The number of lines from the end of a crashed node's log that ``gostore up`` prints."""
 
 
 @click.command()
 @click.option(
-    "--nodes", default=5, show_default=True, type=click.IntRange(2, 64), help="How many; one of them is killed."
+    "--nodes", default=5, show_default=True, type=click.IntRange(2, 64), help="Number of nodes; one is killed."
 )
 @click.option(
-    "--path", type=click.Path(path_type=Path), help="The directory tree to store.  [default: Python's own library]"
+    "--path", type=click.Path(path_type=Path), help="The directory tree to store.  [default: Python's standard library]"
 )
 @click.option("--kill", metavar="NAME", help="The node to kill.  [default: the one that holds the most chunks]")
 @command
@@ -60,20 +60,20 @@ def demo(nodes: int, path: Path | None, kill: str | None) -> None:
 
 @click.command()
 @click.option(
-    "--nodes", type=click.IntRange(1, 64), help="How many node processes.  [default: 5, or as many as PATH holds]"
+    "--nodes", type=click.IntRange(1, 64), help="Number of node processes.  [default: 5, or as many as PATH holds]"
 )
 @click.option(
-    "--path", default=".gostore", show_default=True, type=click.Path(path_type=Path), help="Where the data stay."
+    "--path", default=".gostore", show_default=True, type=click.Path(path_type=Path), help="The data directory."
 )
 @click.option(
-    "--service", "services", multiple=True, metavar="MODULE:CLASS", help="A service of your own; may be given again."
+    "--service", "services", multiple=True, metavar="MODULE:CLASS", help="A user-defined service; may be repeated."
 )
 @set_option
 @command
 def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[str, ...]) -> None:
-    """A cluster that stays until Ctrl-C, with its REST address and its page.
+    """Run a local cluster until Ctrl-C, with a REST interface and a web page that shows it live.
 
-    With more --nodes than PATH holds, new ones join the cluster.
+    If --nodes is larger than the number of nodes in PATH, new nodes join the cluster.
     """
     import gostore as gs
     from gostore.client.record import read_record
@@ -87,39 +87,39 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
 
     settings = read_settings(pairs)
     record = read_record(path)
-    known = nodes
+    initial_nodes = nodes
     if record is not None and nodes is not None:
-        known = min(nodes, len(members_in(path, record)))
+        initial_nodes = min(nodes, len(members_in(path, record)))
 
     async def stay() -> None:
         stop = asyncio.Event()
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
-        async with gs.launch(known, path=path, services=services, **settings) as cluster, Page(cluster) as page:
+        async with gs.launch(initial_nodes, path=path, services=services, **settings) as cluster, Page(cluster) as page:
             while nodes is not None and len(cluster.nodes) < nodes:
                 say(f"{(await cluster.add_node()).name} has joined the cluster")
             rest = await cluster.rest_url()
             click.echo(f"{len(cluster.nodes)} nodes ready in {cluster.ready_s:.2f} s; data in {path}")
             click.echo(f"REST  {rest}   (curl --config {shlex.quote(str(curl_config(path)))} {rest}/PATH)")
             click.echo(f"page  {page.url}")
-            click.echo("Ctrl-C stops it; the data stay.")
+            click.echo("Ctrl-C stops it; the data are kept.")
             print_json({"nodes": len(cluster.nodes), "rest": rest, "page": page.url, "path": str(path)})
             sys.stdout.flush()
-            await _report_ends(cluster, stop)
+            await _report_crashes(cluster, stop)
 
     asyncio.run(stay())
 
 
-async def _report_ends(cluster: Any, stop: asyncio.Event) -> None:
-    """Until ``stop``, say which node has ended, and why."""
-    told: dict[str, None] = {}
+async def _report_crashes(cluster: Any, stop: asyncio.Event) -> None:
+    """Print a notice with the cause for each node that crashes, until ``stop`` is set."""
+    reported: dict[str, None] = {}
     while not stop.is_set():
         for name in cluster.nodes:
             if str(cluster.life_of(name)) != "crashed":
-                told.pop(name, None)
-            elif name not in told:
-                told[name] = None
-                say(f"{name} {cluster.why_ended(name)}; the others go on. To start it again: Ctrl-C, then gostore up")
+                reported.pop(name, None)
+            elif name not in reported:
+                reported[name] = None
+                say(f"{name} {cluster.why_ended(name)}; the others continue. To restart it: Ctrl-C, then gostore up")
                 for line in cluster.log_of(name, LOG_LINES):
                     say(f"    {line}")
         with contextlib.suppress(TimeoutError):
@@ -130,33 +130,33 @@ async def _report_ends(cluster: Any, stop: asyncio.Event) -> None:
 @click.command()
 @click.argument("name")
 @at_option
-@click.option("--data-dir", help="A directory for this node alone.  [default: ./NAME]")
+@click.option("--data-dir", help="The node's own data directory.  [default: ./NAME]")
 @set_option
 @command
 def add(name: str, at: str, data_dir: str | None, pairs: tuple[str, ...]) -> None:
     """Add the node NAME to a running cluster. It runs in this process until Ctrl-C.
 
-    The secret, and the settings that all nodes share, come from the cluster. On another machine than the others, also
-    give --set host=0.0.0.0 --set tcp_port=7100. The same command starts the node again.
+    The secret and the settings that all nodes share are taken from the cluster. If the node runs on a different machine
+    than the others, also pass --set host=0.0.0.0 --set tcp_port=7100. Run the same command to restart the node.
     """
     from gostore.client import read_connection
     from gostore.config import NodeConfig, merged, read_settings
     from gostore.node import run
 
-    target, own = read_connection(at), read_settings(pairs)
+    target, overrides = read_connection(at), read_settings(pairs)
     settings = client(at, _shared_settings)
     settings |= {"cluster": target.cluster, "secret": target.secret, "rest": {"token": target.chosen_token}}
-    config = NodeConfig.load(None, None, **merged(settings, {**own, "name": name, "data_dir": data_dir or name}))
+    config = NodeConfig.load(None, None, **merged(settings, {**overrides, "name": name, "data_dir": data_dir or name}))
     run(config, on_ready=_show_ready, added=True)
 
 
 async def _shared_settings(connection: Any) -> dict[str, Any]:
-    """What a new node must have in common with the members, and where it finds them."""
+    """Fetch the settings that a new node must share with the members, and the addresses through which it joins."""
     answers, _ = await connection.admin.statuses()
-    speaker = newest(answers)
-    if speaker is None:
+    newest_node = newest(answers)
+    if newest_node is None:
         raise Unavailable("no member answers; see gostore status")
-    status = answers[speaker]
+    status = answers[newest_node]
     shared = {"db.shards": status["shard_count"], "ring.replicas": status["replicas"], **status.get("settings", {})}
     settings: dict[str, Any] = {}
     for setting, value in shared.items():
@@ -167,11 +167,14 @@ async def _shared_settings(connection: Any) -> dict[str, Any]:
 
 
 def curl_config(path: Path) -> Path:
-    """A file for ``curl --config``: the token is in no list of processes, and goes to no proxy."""
+    """Write a private file for ``curl --config`` with the REST token, and return its path.
+
+    The file keeps the token out of the process list, and disables proxies so that none receives it.
+    """
     from gostore.client import read_connection
 
     file = path / "curl"
-    file.unlink(missing_ok=True)  # another owner or mode
+    file.unlink(missing_ok=True)  # An existing file may have another owner or mode.
     with open(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as stream:
         stream.write(f'header = "Authorization: Bearer {read_connection(path).rest_token}"\nnoproxy = "*"\n')
     return file
@@ -179,15 +182,18 @@ def curl_config(path: Path) -> Path:
 
 @click.command()
 @click.option("--config", "config_file", type=click.Path(path_type=Path), help="A TOML file of settings.")
-@click.option("--join", multiple=True, metavar="HOST:PORT", help="A member to join through; may be given again.")
+@click.option("--join", multiple=True, metavar="HOST:PORT", help="A member to join through; may be repeated.")
 @click.option("--name", help="The node's name, unique in the cluster.")
-@click.option("--data-dir", help="A directory for this node alone.")
-@click.option("--stdio", metavar="FILE.py:CLASS", help="Instead: a protocol class that reads and prints lines of JSON.")
+@click.option("--data-dir", help="The node's own data directory.")
+@click.option("--stdio", metavar="FILE.py:CLASS", help="Run a protocol class on JSON lines instead of a store node.")
 @command
 def node(
     config_file: Path | None, join: tuple[str, ...], name: str | None, data_dir: str | None, stdio: str | None,
 ) -> None:  # fmt: skip
-    """One node in this process, for any process manager. Settings: file, then GOSTORE_* variables, then options."""
+    """Run one node in this process, for example under a process manager.
+
+    Options override GOSTORE_* environment variables, which override the settings file.
+    """
     if stdio is not None:
         from gostore.cli.explore import load_class
         from gostore.programs.stdio import run as run_stdio
@@ -202,8 +208,8 @@ def node(
     run(config, on_ready=_show_ready)
 
 
-def _show_ready(figures: dict[str, Any]) -> None:
-    click.echo(json.dumps(figures) if wants_json() else "  ".join(f"{k} {v}" for k, v in figures.items()))
+def _show_ready(details: dict[str, Any]) -> None:
+    click.echo(json.dumps(details) if wants_json() else "  ".join(f"{k} {v}" for k, v in details.items()))
     sys.stdout.flush()
 
 
@@ -211,39 +217,41 @@ def _show_ready(figures: dict[str, Any]) -> None:
 @click.option(
     "--at", default=".gostore", show_default=True, type=click.Path(path_type=Path), help="The cluster's directory."
 )
-@click.option("--node", "nodes", multiple=True, metavar="NAME=DIR", help="Instead: a survivor's data directory; all.")
-@click.option("--lost", multiple=True, required=True, metavar="NAME", help="A node that is lost for good; name all.")
+@click.option("--node", "nodes", multiple=True, metavar="NAME=DIR", help="Each survivor's directory, instead of --at.")
+@click.option("--lost", multiple=True, required=True, metavar="NAME", help="A permanently lost node; list them all.")
 @click.option(
     "--unsafe-accept-lost-writes", "unsafe", is_flag=True,
-    help="Do it. Without this, only what would be done and lost is told.",
+    help="Perform the recovery. Without this flag, only print what would be done and lost.",
 )  # fmt: skip
-@click.option("--accept-empty-shards", is_flag=True, help="Shards of which nothing is left begin again, empty.")
+@click.option("--accept-empty-shards", is_flag=True, help="Recreate shards that have no surviving replica, empty.")
 @command
 def recover(at: Path, nodes: tuple[str, ...], lost: tuple[str, ...], unsafe: bool, accept_empty_shards: bool) -> None:
-    """UNSAFE: go on after a majority of the masters, or of a shard's replicas, is lost for good.
+    """UNSAFE: recover a cluster that has permanently lost a majority of the masters or of a shard's replicas.
 
-    All survivors must be stopped, and be given. Acknowledged writes may be lost. The cluster gets a new secret, by
-    which the lost nodes are kept out.
+    All surviving nodes must be stopped, and all must be included. Acknowledged writes may be lost. The cluster gets a
+    new secret, which keeps the lost nodes from rejoining.
     """
     from gostore.recovery.command import run
 
-    places: dict[str, Path] = {}
+    directories: dict[str, Path] = {}
     for entry in nodes:
         name, equals, path = entry.partition("=")
         if not (name and equals and path):
             raise BadRequest(f"--node {entry}: expected NAME=DIR, the name of a node and its data directory")
-        places[name] = Path(path)
-    figures = run(at, places, lost, unsafe=unsafe, accept_empty_shards=accept_empty_shards, say=say)
-    report(figures, title="recovered")
+        directories[name] = Path(path)
+    summary = run(at, directories, lost, unsafe=unsafe, accept_empty_shards=accept_empty_shards, say=say)
+    report(summary, title="recovered")
 
 
 @click.command()
 @click.argument("name")
 @at_option
-@click.option("--accept-lost-files", is_flag=True, help="Also if a node that is offline has the last copies of files.")
+@click.option(
+    "--accept-lost-files", is_flag=True, help="Remove an offline node even if it has the last copies of files."
+)
 @command
 def remove(name: str, at: str, accept_lost_files: bool) -> None:
-    """Retire a node for good: its data move to the others first, and its name is free afterwards."""
+    """Remove a node permanently. Its data first move to the other nodes, and its name can then be reused."""
     from gostore.recovery.departure import mark_left
 
     async def retire(cluster: Any) -> None:
@@ -253,13 +261,13 @@ def remove(name: str, at: str, accept_lost_files: bool) -> None:
         await cluster.admin.remove(name)
 
     client(at, retire)
-    mark_left(Path(at) / name)  # one that does not run cannot say it itself
+    mark_left(Path(at) / name)  # A node that is down cannot write this marker itself.
     report({"removed": name}, title="removed")
     say("The other nodes may still copy what it held. Stop none of them before `gostore status` ends with 0.")
 
 
 def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
-    """Raises :class:`BadRequest` if no online node has all pieces of these files."""
+    """Raise :class:`BadRequest` if ``files`` is not empty: removing the offline node could lose these files."""
     if files:
         more = f" and {len(files) - 1} more" if len(files) > 1 else ""
         raise BadRequest(
@@ -270,10 +278,14 @@ def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
 
 @click.command()
 @at_option
-@click.option("--new", is_flag=True, help="Change it: the former one is refused from the next start on.")
+@click.option(
+    "--new",
+    is_flag=True,
+    help="Generate a new token. The cluster must be stopped; the old token is rejected once it restarts.",
+)
 @command
 def token(at: str, new: bool) -> None:
-    """The REST token of a cluster (Authorization: Bearer TOKEN)."""
+    """Print the REST token of a cluster (Authorization: Bearer TOKEN)."""
     from gostore.cli.tokens import change_token
     from gostore.client import read_connection
 

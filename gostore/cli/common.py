@@ -1,4 +1,4 @@
-"""What the commands share: options, errors, the table of figures, a client."""
+"""Helpers that the commands share: common options, error reporting, table and JSON output, and a cluster client."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from gostore.core.errors import GoStoreError, Timeout, Unavailable
 from gostore.core.glossary import pointer
 
 INTERRUPTED: Final = 130
-"""The exit status after Ctrl-C, as of a shell's command."""
+"""The exit status after Ctrl-C, following the shell's convention (128 + SIGINT)."""
 
 seed_option = click.option("--seed", default=1, show_default=True, help="The seed of all randomness.")
 INPUT_FILE: Final = click.Path(path_type=Path, exists=True, dir_okay=False)
@@ -31,23 +31,23 @@ at_option = click.option(
 
 set_option = click.option(
     "--set", "pairs", multiple=True, metavar="NAME=VALUE",
-    help="A setting, such as db.shards=8 (docs/settings.md); may be given again.",
+    help="A setting, such as db.shards=8 (docs/settings.md); may be repeated.",
 )  # fmt: skip
 
 
 def command(function: Callable[..., Any]) -> Callable[..., Any]:
-    """A command with ``--json`` (see :func:`print_json`) and clear errors."""
-    option = click.option("--json", "as_json", is_flag=True, help="End with one line of JSON: the figures.")
+    """Decorate a command with the option ``--json`` (see :func:`print_json`) and with :func:`clear_errors`."""
+    option = click.option("--json", "as_json", is_flag=True, help="Print the results as a final line of JSON.")
     return option(clear_errors(function))
 
 
 def on_cluster(function: Callable[..., Any]) -> Callable[..., Any]:
-    """A command for the cluster that ``--at`` names; see :func:`client`."""
+    """Decorate a command like :func:`command`, and add the option ``--at`` for the cluster (see :func:`client`)."""
     return at_option(command(function))
 
 
 def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
-    """One clear error line and exit status 1 for everything that a user can meet."""
+    """Decorate a command so that an expected error prints a message and exits with 1, without a traceback."""
 
     @functools.wraps(function)
     def run(*args: Any, as_json: bool = False, **kwargs: Any) -> Any:
@@ -57,7 +57,7 @@ def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
             words = "" if as_json else pointer(error.message)
             print_json({"error": error.code, "message": error.message, "definite": error.definite})
             raise click.ClickException(plain(f"{error.message}\n{words}".rstrip("\n"), lines=True)) from None
-        except BrokenPipeError:  # as `head` does when it has enough: click ends without a word
+        except BrokenPipeError:  # The reader, such as `head`, has closed the pipe. Click exits silently.
             raise
         except OSError as error:
             raise click.ClickException(plain(f"{error.filename or 'the system'}: {error.strerror or error}")) from None
@@ -66,24 +66,24 @@ def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def wants_json() -> bool:
-    """Whether the command that runs was called with ``--json``."""
+    """Return whether the current command was called with ``--json``."""
     return bool(click.get_current_context().params.get("as_json"))
 
 
 def print_json(figures: Mapping[str, Any]) -> None:
-    """The last line of a command with ``--json``; nothing without."""
+    """Print the results as one line of JSON if the command was called with ``--json``."""
     if wants_json():
         click.echo(json.dumps(figures))
 
 
 def report(figures: Mapping[str, Any], *, title: str) -> None:
-    """A table for a person, and behind it the line of JSON."""
+    """Print the results as a table and then, with ``--json``, as a line of JSON."""
     show(figures, title=title)
     print_json(figures)
 
 
 def show(figures: Mapping[str, Any], *, title: str) -> None:
-    """A table of the single values."""
+    """Print a table of names and values, omitting values that are lists or dictionaries."""
     _print(
         title,
         None,
@@ -92,7 +92,7 @@ def show(figures: Mapping[str, Any], *, title: str) -> None:
 
 
 def table(rows: Sequence[Mapping[str, Any]], *, title: str, whole: Sequence[str] = ()) -> None:
-    """Rows with the same columns, for a person. ``whole``: columns that are not broken in a narrow terminal."""
+    """Print rows with the same keys as a table. ``whole``: the columns that are not wrapped in a narrow terminal."""
     _print(title, list(rows[0]) if rows else [], [[_shown(value) for value in row.values()] for row in rows], whole)
 
 
@@ -101,17 +101,17 @@ def _print(title: str, columns: list[str] | None, rows: list[list[str]], whole: 
     from rich.table import Table
     from rich.text import Text
 
-    # Text, not str: what is in square brackets would be taken for markup.
-    made = Table(title=Text(plain(title)), show_header=columns is not None, title_justify="left")
+    # Pass Text objects, because rich would interpret square brackets in a str as markup.
+    rich_table = Table(title=Text(plain(title)), show_header=columns is not None, title_justify="left")
     for column in columns or []:
-        made.add_column(Text(plain(column)), no_wrap=column in whole, overflow="fold")
+        rich_table.add_column(Text(plain(column)), no_wrap=column in whole, overflow="fold")
     for row in rows:
-        made.add_row(*(Text(plain(cell)) for cell in row))
-    Console().print(made)
+        rich_table.add_row(*(Text(plain(cell)) for cell in row))
+    Console().print(rich_table)
 
 
 def explain(markdown: str) -> None:
-    """A text of a notebook or page, for a person."""
+    """Render Markdown text in the terminal."""
     from rich.console import Console
     from rich.markdown import Markdown
 
@@ -123,7 +123,7 @@ def _shown(value: Any) -> str:
 
 
 def shown_size(size_bytes: int) -> str:
-    """``30.0 MB``."""
+    """Format a size with a decimal unit, such as ``30.0 MB``."""
     size, unit = float(size_bytes), "B"
     for larger in ("kB", "MB", "GB", "TB"):
         if size < 1000:
@@ -133,9 +133,9 @@ def shown_size(size_bytes: int) -> str:
 
 
 def plain(text: str, *, lines: bool = False) -> str:
-    """A name or text of others for a terminal: control characters, which it would obey, are escaped.
+    """Escape the control characters in untrusted text, so that a terminal does not interpret them.
 
-    ``lines``: except for the ends of lines.
+    With ``lines``, newlines are kept.
     """
     return "".join(
         c if c.isprintable() or (lines and c == "\n") else c.encode("unicode_escape", "surrogatepass").decode()
@@ -144,16 +144,20 @@ def plain(text: str, *, lines: bool = False) -> str:
 
 
 def shown(name: str) -> str:
-    """As it is for a program; for a terminal without what that would obey."""
+    """Return a name for standard output: escaped if that is a terminal, and unchanged if a program reads it."""
     return plain(name) if sys.stdout.isatty() else name
 
 
 def say(text: str) -> None:
+    """Print a message to standard error, with control characters escaped."""
     click.echo(plain(text, lines=True), err=True)
 
 
 def client(at: str, job: Callable[[Any], Coroutine[Any, Any, Any]]) -> Any:
-    """Run a job with a client of a running cluster."""
+    """Connect to the cluster at ``at``, run ``job`` with the client, and return its result.
+
+    If the job times out or the cluster is unavailable, the cluster's health problems are added to the error.
+    """
     from gostore.connected import connect_at
 
     async def go() -> Any:
@@ -161,7 +165,7 @@ def client(at: str, job: Callable[[Any], Coroutine[Any, Any, Any]]) -> Any:
             try:
                 return await job(connection)
             except (Timeout, Unavailable) as error:
-                answers, silent = await connection.admin.statuses()  # of those that answer soon
+                answers, silent = await connection.admin.statuses()  # Waits only briefly for each node.
                 error.message += "".join(f"\n{problem}" for problem in health.problems(answers, silent))
                 raise
 

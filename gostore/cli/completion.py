@@ -1,4 +1,4 @@
-"""Completion in the shell: of commands, options, and paths in a cluster."""
+"""Shell completion for commands, options, and paths in a cluster."""
 
 from __future__ import annotations
 
@@ -29,18 +29,18 @@ complete -o nosort -F %(complete_func)s %(prog_name)s
 
 
 class _Bash(BashComplete):
-    """Click's, for paths: blanks in names are escaped, and after a directory the next name can be typed at once."""
+    """Click's bash completion, adapted for paths: it escapes spaces, and adds no space after a directory."""
 
     source_template = _BASH
 
 
 class ClusterPath(click.ParamType):  # type: ignore[type-arg] # generic only since click 8.4
-    """A path in the cluster that ``--at`` names."""
+    """A parameter type for a path in the cluster that ``--at`` names, with shell completion."""
 
     name = "path"
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
-        """The entries of the directory that is being typed; none when the cluster does not answer."""
+        """Return the directory entries that complete the typed path, or none if the cluster cannot be reached."""
         folder, _, beginning = incomplete.rpartition("/")
         at = ctx.params.get("at") or ".gostore"
 
@@ -48,8 +48,8 @@ class ClusterPath(click.ParamType):  # type: ignore[type-arg] # generic only sin
             entries = client(at, lambda c: c.fs.list(f"{folder}/"))
         except (GoStoreError, OSError):
             return []
-        found = [entry for entry in entries if entry["name"].startswith(beginning)][:SHOWN_MAX]
-        return [CompletionItem(f"{folder}/{entry['name']}{'/' if entry['directory'] else ''}") for entry in found]
+        matches = [entry for entry in entries if entry["name"].startswith(beginning)][:SHOWN_MAX]
+        return [CompletionItem(f"{folder}/{entry['name']}{'/' if entry['directory'] else ''}") for entry in matches]
 
 
 @click.command()
@@ -59,9 +59,9 @@ def completion(shell: str) -> None:
 
     For bash: gostore completion bash > ~/.local/share/bash-completion/completions/gostore
     """
-    found = _Bash if shell == "bash" else get_completion_class(shell)
-    if found is None:
+    completion_class = _Bash if shell == "bash" else get_completion_class(shell)
+    if completion_class is None:
         raise BadRequest(f"{shell}: allowed are {', '.join(SHELLS)}")
     from gostore.cli import main
 
-    click.echo(found(main, {}, "gostore", "_GOSTORE_COMPLETE").source())
+    click.echo(completion_class(main, {}, "gostore", "_GOSTORE_COMPLETE").source())

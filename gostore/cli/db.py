@@ -1,4 +1,4 @@
-"""``gostore db``: objects in a running cluster."""
+"""``gostore db``: reads, writes, backs up and restores the objects in a running cluster."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ from gostore.core.errors import BadRequest, NotFound
 
 @click.group()
 def db() -> None:
-    """Objects in a running cluster. VALUE is JSON; PATH walks into it, e.g. `address.city` or `tags.0`."""
+    """Read and write objects in a running cluster.
+
+    VALUE is JSON. PATH selects a part of an object, e.g. `address.city` or `tags.0`.
+    """
 
 
-_NOTHING = object()  # no value of a database: None is one
+_NOTHING = object()  # A sentinel for a missing value, because None can be stored.
 
 
 def accessors(path: str) -> list[str | int]:
-    """``tags.0`` as ``["tags", 0]``."""
+    """Split a dotted path into dictionary keys and list indices: ``tags.0`` gives ``["tags", 0]``."""
     return [int(part) if part.isdecimal() else part for part in path.split(".") if part]
 
 
@@ -42,7 +45,7 @@ def db_get(container: str, key: str, path: str, at: str) -> None:
 @db.command("ls")
 @click.argument("container", required=False)
 @click.argument("prefix", default="")
-@click.option("--limit", type=click.IntRange(1), help="Keys at most.  [default: all]")
+@click.option("--limit", type=click.IntRange(1), help="The maximum number of keys to list.  [default: all]")
 @on_cluster
 def db_ls(container: str | None, prefix: str, limit: int | None, at: str) -> None:
     """List the containers, or the keys of a container that begin with PREFIX."""
@@ -50,17 +53,17 @@ def db_ls(container: str | None, prefix: str, limit: int | None, at: str) -> Non
         names = list(client(at, lambda c: c.db.containers()))
         for name in names:
             click.echo(shown(name))
-        found: dict[str, Any] = {"containers": names}
+        result: dict[str, Any] = {"containers": names}
     else:
         keys, more = client(at, lambda c: _keys(c, container, prefix, limit))
-        found = {"container": container, "keys": keys, "more": more}
+        result = {"container": container, "keys": keys, "more": more}
         if more:
             say(f"There are more than {limit} keys; give a larger --limit, or none.")
-    print_json(found)
+    print_json(result)
 
 
 async def _keys(c: Any, container: str, prefix: str, limit: int | None) -> tuple[list[str], bool]:
-    """Print the keys as they come; all of them, and whether there are more."""
+    """Print a container's keys as they arrive, up to ``limit``. Return them, and whether there are more."""
     keys: list[str] = []
     async for key in c.db.keys(container, prefix):
         if len(keys) == limit:
@@ -75,12 +78,12 @@ async def _keys(c: Any, container: str, prefix: str, limit: int | None) -> tuple
 @click.argument("key")
 @click.argument("value")
 @click.argument("path", default="")
-@click.option("--create", is_flag=True, help="Create the container when it is not there.")
+@click.option("--create", is_flag=True, help="Create the container if it does not exist.")
 @on_cluster
 def db_set(container: str, key: str, value: str, path: str, create: bool, at: str) -> None:
     """Write an object, or one value in it.
 
-    VALUE is JSON. A negative number goes behind two dashes: gostore db set config temperature -- -5
+    VALUE is JSON. Put two dashes before a negative number: gostore db set config temperature -- -5
     """
     try:
         parsed = json.loads(value)
@@ -112,7 +115,7 @@ def db_rm(container: str, key: str, path: str, at: str) -> None:
 
 
 containers_option = click.option(
-    "--container", "containers", multiple=True, help="Only this one; may be given again.  [default: all]"
+    "--container", "containers", multiple=True, help="Only this container; may be repeated.  [default: all]"
 )
 
 
@@ -121,20 +124,20 @@ containers_option = click.option(
 @containers_option
 @on_cluster
 def db_backup(file: Path, containers: tuple[str, ...], at: str) -> None:
-    """Write all containers, as they are at one instant, into FILE. Files (`gostore fs`) are not in it."""
-    figures = client(at, lambda c: c.db.backup(file, containers=containers or None))
-    report(figures, title="backup")
+    """Write a consistent snapshot of all containers to FILE. Files (`gostore fs`) are not included."""
+    summary = client(at, lambda c: c.db.backup(file, containers=containers or None))
+    report(summary, title="backup")
 
 
 @db.command("restore")
 @click.argument("file", type=FILE)
 @containers_option
-@click.option("--replace", is_flag=True, help="Containers that exist are replaced, with everything in them.")
+@click.option("--replace", is_flag=True, help="Replace existing containers, deleting their content.")
 @on_cluster
 def db_restore(file: Path, containers: tuple[str, ...], replace: bool, at: str) -> None:
-    """Bring back the containers of FILE. Interrupted: do it again.
+    """Restore the containers from the backup FILE. If the command is interrupted, run it again.
 
-    They appear at the end: up to 128 of them at once, more in groups of 128.
+    The containers become visible at the end, atomically in groups of up to 128.
     """
-    figures = client(at, lambda c: c.db.restore(file, containers=containers or None, replace=replace))
-    report(figures, title="restored")
+    summary = client(at, lambda c: c.db.restore(file, containers=containers or None, replace=replace))
+    report(summary, title="restored")

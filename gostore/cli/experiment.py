@@ -1,4 +1,4 @@
-"""``gostore experiment``: parameter sweeps from a file."""
+"""``gostore experiment``: runs the parameter sweeps that a file defines."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from gostore.cli.common import INPUT_FILE, INTERRUPTED, command, report, say
 
 @click.group()
 def experiment() -> None:
-    """Parameter sweeps: a table and a figure from a file."""
+    """Run parameter sweeps from a file, producing a table and a plot."""
 
 
 @experiment.command("run")
@@ -22,11 +22,11 @@ def experiment_run(file: Path) -> None:
     """Run the sweeps of FILE: a Python script that calls gs.sweep, or a TOML file that names a function."""
     from gostore.experiments.sweeps.program import run_file
 
-    figures = run_file(file)
-    for error in figures.get("errors", []):
+    summary = run_file(file)
+    for error in summary.get("errors", []):
         say(error)
-    report(figures, title="experiment")
-    if figures["interrupted"]:
+    report(summary, title="experiment")
+    if summary["interrupted"]:
         sys.exit(INTERRUPTED)
-    if figures["failed"] == figures["rows"]:
+    if summary["failed"] == summary["rows"]:
         sys.exit(1)

@@ -1,4 +1,4 @@
-"""``gostore explore``: try every order of messages of a protocol class in a file."""
+"""``gostore explore``: model checks a protocol class that is defined in a file."""
 
 from __future__ import annotations
 
@@ -19,12 +19,18 @@ from gostore.core.errors import BadRequest
 @click.option("--nodes", default=3, show_default=True, type=click.IntRange(1, 16))
 @click.option(
     "--ask", multiple=True, metavar="NODE:REQUEST,...",
-    help="What a client asks of a node, one after the other: --ask n1:enter,leave. Arguments follow as in add(5).",
+    help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5).",
 )  # fmt: skip
-@click.option("--check", metavar="NAME", help="lock, queue, set, log, counter, register; order, agreement or once.")
-@click.option("--always", metavar="FUNCTION", help="A function of the file: nodes' objects by name -> what is wrong.")
-@click.option("--timers", default=2, show_default=True, type=click.IntRange(0, 50), help="That may expire, in all.")
-@click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power cuts, in all.")
+@click.option(
+    "--check", metavar="NAME",
+    help="The property to check: lock, queue, set, log, counter, register; order, agreement or once.",
+)  # fmt: skip
+@click.option(
+    "--always", metavar="FUNCTION",
+    help="An invariant in the file: a function that gets the nodes' objects by name and returns what is wrong.",
+)  # fmt: skip
+@click.option("--timers", default=2, show_default=True, type=click.IntRange(0, 50), help="Timer expiries per run.")
+@click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
 @click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "fifo"]))
 @click.option("--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS")
 @command
@@ -39,9 +45,10 @@ def explore(
     channels: str,
     limit_s: float,
 ) -> None:
-    """Try every order of messages, timers and crashes of a protocol class, and show the shortest failure.
+    """Model check a protocol class, and show the shortest counterexample.
 
-    Ends with status 1 for a failure, and with 3 if the search is not complete.
+    The search tries every interleaving of messages, timers and crashes within the given bounds. The exit status is 1
+    for a violation, and 3 if the search is not complete.
     """
     from gostore.explore import explore as search
 
@@ -54,9 +61,9 @@ def explore(
         channels=channels, limit_s=limit_s,
     )  # fmt: skip
     if wants_json():
-        found: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "worlds": result.worlds}
-        found |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
-        print_json(found)
+        summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "worlds": result.worlds}
+        summary |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
+        print_json(summary)
     else:
         click.echo(plain(str(result), lines=True))
         if result.token is not None:
@@ -66,7 +73,7 @@ def explore(
 
 
 def load_class(where: str) -> tuple[Any, Any]:
-    """The module and the class of ``FILE.py:CLASS``."""
+    """Import the file of ``FILE.py:CLASS``, and return the module and the class. Raises :class:`BadRequest`."""
     name, colon, cls = where.rpartition(":")
     file = Path(name)
     if not colon:
@@ -81,32 +88,32 @@ def load_class(where: str) -> tuple[Any, Any]:
     sys.path.insert(0, str(file.parent.resolve()))
     try:
         spec.loader.exec_module(module)
-    except Exception as error:  # of the user's file
+    except Exception as error:  # The user's file may raise anything.
         raise BadRequest(f"{file} cannot be loaded: {type(error).__name__}: {error}") from None
-    found = getattr(module, cls, None)
-    if not isinstance(found, type):
+    loaded_class = getattr(module, cls, None)
+    if not isinstance(loaded_class, type):
         raise BadRequest(f"{file} has no class {cls!r}")
-    return module, found
+    return module, loaded_class
 
 
 def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:
-    """``n1:enter,add(5)`` as the requests of each client."""
-    found: dict[str, list[Any]] = {}
+    """Parse the ``--ask`` options, such as ``n1:enter,add(5)``, into each node's list of requests."""
+    by_node: dict[str, list[Any]] = {}
     for text in texts:
         node, colon, requests = text.partition(":")
         try:
             calls = ast.parse(f"[{requests}]", mode="eval").body if colon and requests else None
             items = calls.elts if isinstance(calls, ast.List) else []
-            found[node] = [_request(item) for item in items]
+            by_node[node] = [_request(item) for item in items]
         except (SyntaxError, ValueError):
-            found[node] = []
-        if not found[node]:
+            by_node[node] = []
+        if not by_node[node]:
             raise BadRequest(f"--ask {text}: expected NODE:REQUEST,..., such as n1:enter,leave or n1:add(5),read")
-    return found or None
+    return by_node or None
 
 
 def _request(item: Any) -> tuple[Any, ...]:
-    """Raises ``ValueError`` for what is no request."""
+    """Convert a parsed ``name`` or ``name(literals)`` into a request tuple. Raises ``ValueError`` for other syntax."""
     name = item.func if isinstance(item, ast.Call) else item
     if not isinstance(name, ast.Name):
         raise ValueError("a request begins with its name")

@@ -1,4 +1,4 @@
-"""``gostore fs``: files in a running cluster."""
+"""``gostore fs``: manages the files in a running cluster."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ from gostore.client.local import OF_A_CLUSTER
 from gostore.core.errors import BadRequest, NotADirectory, NotFound
 
 PREFIX: Final = "gostore:"
-"""In front of a path, where it could be a local one as well."""
+"""The prefix that marks a path as one in the cluster, in commands that also accept local paths."""
 
 
 @click.group()
 def fs() -> None:
-    """Files in a running cluster. Paths in it are absolute: /notes/readme."""
+    """Manage the files in a running cluster. Paths in the cluster are absolute: /notes/readme."""
 
 
-recursive_option = click.option("--recursive", "-r", is_flag=True, help="A directory with everything in it.")
-force_option = click.option("--force", "-f", is_flag=True, help="Replace a file that is there.")
+recursive_option = click.option("--recursive", "-r", is_flag=True, help="Include a directory's content.")
+force_option = click.option("--force", "-f", is_flag=True, help="Replace an existing file.")
 
 
 @contextmanager
 def _progress(what: str) -> Iterator[Any]:
-    """What to call with the number of bytes that were copied; shown where a person watches."""
+    """Yield a callback that takes the number of bytes copied, and shows the progress if stderr is a terminal."""
     if not sys.stderr.isatty():
         yield lambda size: None
         return
@@ -44,22 +44,22 @@ def _progress(what: str) -> Iterator[Any]:
         yield lambda size: shown.advance(task, size)
 
 
-def _finish(figures: dict[str, Any], *, title: str) -> None:
-    """Print the figures; the exit status is 1 when something was left out, which was named already."""
-    skipped = figures.get("skipped", [])
-    report({**figures, **({"left_out": len(skipped)} if skipped else {})}, title=title)
-    _exit(figures)
+def _finish(summary: dict[str, Any], *, title: str) -> None:
+    """Print the results of a copy, and exit with status 1 if it skipped entries. They were already reported by name."""
+    skipped = summary.get("skipped", [])
+    report({**summary, **({"left_out": len(skipped)} if skipped else {})}, title=title)
+    _exit(summary)
 
 
-def _exit(figures: dict[str, Any]) -> None:
-    """With status 1 if something could not be copied. To leave out a cluster's own data is no failure."""
-    if any(why != OF_A_CLUSTER for _, why in figures.get("skipped", [])):
+def _exit(summary: dict[str, Any]) -> None:
+    """Exit with status 1 if an entry could not be copied. Skipping a cluster's data directory is not a failure."""
+    if any(why != OF_A_CLUSTER for _, why in summary.get("skipped", [])):
         sys.exit(1)
 
 
 @fs.command("ls")
 @click.argument("path", default="/", type=ClusterPath())
-@click.option("--long", "-l", "long", is_flag=True, help="With permissions, the time of the last write, and versions.")
+@click.option("--long", "-l", "long", is_flag=True, help="Also show permissions, version and time of the last write.")
 @on_cluster
 def fs_ls(path: str, long: bool, at: str) -> None:
     """List a directory."""
@@ -99,8 +99,8 @@ def fs_put(source: Path, path: str, at: str) -> None:
         return {"files": 1, "bytes": header["size"]}
 
     with _progress("storing") as progress:
-        figures = client(at, lambda c: job(c, progress))
-    _finish({"path": path, **figures}, title="stored")
+        summary = client(at, lambda c: job(c, progress))
+    _finish({"path": path, **summary}, title="stored")
 
 
 async def _is_directory(c: Any, path: str) -> bool:
@@ -115,10 +115,10 @@ async def _is_directory(c: Any, path: str) -> bool:
 @click.argument("target", type=click.Path(allow_dash=True), required=False)
 @on_cluster
 def fs_get(path: str, target: str | None, at: str) -> None:
-    """Copy a file or a directory to TARGET, or a file onto standard output.
+    """Copy a file or a directory to TARGET, or a file to standard output.
 
-    A local file is replaced only when its new content is complete. A file goes into TARGET if that is a directory or
-    ends with a slash.
+    A local file is replaced only when its new content is complete. A file is copied into TARGET if that is a directory
+    or ends with a slash.
     """
     standard = target is None or target == "-"
     if standard and wants_json():
@@ -132,9 +132,9 @@ def fs_get(path: str, target: str | None, at: str) -> None:
         return {"bytes": await c.fs.get(path, target, progress=progress)}
 
     with _progress("reading") as progress:
-        figures = client(at, lambda c: job(c, progress))
-    print_json({"path": path, **figures})
-    _exit(figures)
+        summary = client(at, lambda c: job(c, progress))
+    print_json({"path": path, **summary})
+    _exit(summary)
 
 
 async def _print_file(c: Any, path: str, version: int = 0) -> int:
@@ -149,7 +149,7 @@ async def _print_file(c: Any, path: str, version: int = 0) -> int:
 @fs.command("cat")
 @click.argument("paths", nargs=-1, required=True, type=ClusterPath())
 @click.option(
-    "--version", default=0, type=click.IntRange(0), help="A former version (see `gostore fs versions`); 0: the newest."
+    "--version", default=0, type=click.IntRange(0), help="An older version (see `gostore fs versions`); 0: the newest."
 )
 @at_option
 @clear_errors
@@ -173,8 +173,8 @@ def fs_cp(path: str, target: str, recursive: bool, force: bool, at: str) -> None
     """Copy a file or directory inside the cluster, without moving data."""
 
     async def job(c: Any) -> dict[str, Any]:
-        aim = await _into(c, path, target)
-        return dict(await c.fs.copy(path, aim, recursive=recursive, overwrite=force))
+        destination = await _into(c, path, target)
+        return dict(await c.fs.copy(path, destination, recursive=recursive, overwrite=force))
 
     header = client(at, job)
     report({"path": header["path"], "bytes": header["size"]}, title="copied")
@@ -186,7 +186,7 @@ def fs_cp(path: str, target: str, recursive: bool, force: bool, at: str) -> None
 @force_option
 @on_cluster
 def fs_mv(path: str, target: str, force: bool, at: str) -> None:
-    """Rename or move a file or directory, at once."""
+    """Rename or move a file or directory atomically."""
 
     async def job(c: Any) -> dict[str, Any]:
         return dict(await c.fs.move(path, await _into(c, path, target), overwrite=force))
@@ -195,7 +195,7 @@ def fs_mv(path: str, target: str, force: bool, at: str) -> None:
 
 
 async def _into(c: Any, path: str, target: str) -> str:
-    """As cp and mv do: into the target when it is a directory."""
+    """Return the destination of a copy or move: like cp and mv, a path inside ``target`` if that is a directory."""
     into = target.endswith("/") or await _is_directory(c, target)
     return f"{target.rstrip('/')}/{path.rstrip('/').rpartition('/')[2]}" if into else target
 
@@ -204,7 +204,7 @@ async def _into(c: Any, path: str, target: str) -> str:
 @click.argument("path", type=ClusterPath())
 @on_cluster
 def fs_mkdir(path: str, at: str) -> None:
-    """Make a directory and the missing ones above it."""
+    """Create a directory and its missing parents."""
     report({"path": client(at, lambda c: c.fs.mkdir(path))["path"]}, title="made")
 
 
@@ -222,7 +222,7 @@ def fs_rm(path: str, recursive: bool, at: str) -> None:
 @click.argument("path", type=ClusterPath())
 @on_cluster
 def fs_stat(path: str, at: str) -> None:
-    """A path's header."""
+    """Show the metadata (the header) of a file or directory."""
     report(client(at, lambda c: c.fs.header(path)), title=path)
 
 
@@ -230,20 +230,20 @@ def fs_stat(path: str, at: str) -> None:
 @click.argument("path", type=ClusterPath(), default="/")
 @on_cluster
 def fs_du(path: str, at: str) -> None:
-    """How many bytes a file holds, or all files below a directory. Replicas and former versions do not count."""
+    """Show the size of a file, or of all files below a directory. Replicas and older versions are not counted."""
     report({"path": path, "bytes": client(at, lambda c: c.fs.size(path))}, title="size")
 
 
 @fs.command("sync")
 @click.argument("source")
 @click.argument("target")
-@click.option("--delete", is_flag=True, help="Also delete what is only in TARGET.")
-@click.option("--dry-run", "-n", is_flag=True, help="Change nothing; tell what would be done.")
+@click.option("--delete", is_flag=True, help="Also delete entries that exist only in TARGET.")
+@click.option("--dry-run", "-n", is_flag=True, help="Change nothing; only report what would be done.")
 @on_cluster
 def fs_sync(source: str, target: str, delete: bool, dry_run: bool, at: str) -> None:
-    """Make the directory TARGET like SOURCE, copying only what differs.
+    """Make the directory TARGET equal to SOURCE, copying only the differences.
 
-    One of them is local, the other in the cluster, written gostore:/path.
+    One of them is local, and the other is in the cluster, written as gostore:/path.
     """
     up, down = (text.startswith(PREFIX) for text in (target, source))
     if up == down:
@@ -256,8 +256,8 @@ def fs_sync(source: str, target: str, delete: bool, dry_run: bool, at: str) -> N
         return dict(await c.fs.sync_down(_cluster_path(source), target, **options))
 
     with _progress("comparing") as progress:
-        figures = client(at, lambda c: job(c, progress))
-    _finish(figures, title="would be done" if dry_run else "done")
+        summary = client(at, lambda c: job(c, progress))
+    _finish(summary, title="would be done" if dry_run else "done")
 
 
 def _cluster_path(text: str) -> str:
@@ -269,7 +269,7 @@ def _cluster_path(text: str) -> str:
 @click.argument("source", type=click.Path(path_type=Path, exists=True, allow_dash=True), default="-")
 @on_cluster
 def fs_append(path: str, source: Path, at: str) -> None:
-    """Add a local file, or standard input, at the end of a file, at once and as a whole."""
+    """Append a local file, or standard input, to a file atomically."""
     header = client(at, lambda c: c.fs.append(path, sys.stdin.buffer if str(source) == "-" else source))
     report({"path": path, "bytes": header["size"]}, title="appended")
 
@@ -279,7 +279,7 @@ def fs_append(path: str, source: Path, at: str) -> None:
 @click.argument("size", type=click.IntRange(0))
 @on_cluster
 def fs_truncate(path: str, size: int, at: str) -> None:
-    """Cut a file off at SIZE bytes, or fill it up with zeros."""
+    """Truncate a file to SIZE bytes, or extend it with zeros."""
     header = client(at, lambda c: c.fs.truncate(path, size))
     report({"path": path, "bytes": header["size"]}, title="truncated")
 
@@ -288,29 +288,29 @@ def fs_truncate(path: str, size: int, at: str) -> None:
 @click.argument("path", type=ClusterPath())
 @click.option("--type", "type_", default="", help="MIME type.")
 @click.option("--mode", help="Permission bits, e.g. 644.")
-@click.option("--meta", multiple=True, metavar="NAME=VALUE", help="Your own metadata, all of it; may be given again.")
-@click.option("--keep", type=int, help="How many former versions are kept from now on.")
+@click.option("--meta", multiple=True, metavar="NAME=VALUE", help="Replace all custom metadata; may be repeated.")
+@click.option("--keep", type=int, help="The number of older versions to keep from now on.")
 @on_cluster
 def fs_set(path: str, type_: str, mode: str | None, meta: tuple[str, ...], keep: int | None, at: str) -> None:
-    """Change what a file's header says."""
+    """Change a file's metadata: MIME type, permissions, custom metadata, or the number of versions to keep."""
     try:
         bits = int(mode, 8) if mode is not None else None
     except ValueError:
         raise BadRequest(f"--mode {mode}: expected permission bits such as 644") from None
     if wrong := next((item for item in meta if "=" not in item), None):
         raise BadRequest(f"--meta {wrong}: expected NAME=VALUE")
-    own = dict(item.split("=", 1) for item in meta) if meta else None
-    header = client(at, lambda c: c.fs.update(path, type=type_, mode=bits, meta=own, keep=keep))
+    metadata = dict(item.split("=", 1) for item in meta) if meta else None
+    header = client(at, lambda c: c.fs.update(path, type=type_, mode=bits, meta=metadata, keep=keep))
     report(header, title=path)
 
 
 @fs.command("versions")
 @click.argument("path", type=ClusterPath())
-@click.option("--restore", type=int, help="Make this former version the newest again.")
-@click.option("--prune", type=click.IntRange(0), metavar="KEEP", help="Drop all former versions but the newest KEEP.")
+@click.option("--restore", type=int, help="Make this older version the current one.")
+@click.option("--prune", type=click.IntRange(0), metavar="KEEP", help="Delete older versions except the last KEEP.")
 @on_cluster
 def fs_versions(path: str, restore: int | None, prune: int | None, at: str) -> None:
-    """List the versions of a file that are kept (see `gostore fs set --keep`), restore one, or drop them."""
+    """List the retained versions of a file (see `gostore fs set --keep`), restore one, or delete them."""
 
     async def job(c: Any) -> list[dict[str, Any]]:
         if restore is not None:
@@ -328,7 +328,7 @@ def fs_versions(path: str, restore: int | None, prune: int | None, at: str) -> N
 
 @fs.command("flush")
 @click.argument("path", default="/", type=ClusterPath())
-@click.option("--timeout", default=60.0, show_default=True, help="Seconds.")
+@click.option("--timeout", default=60.0, show_default=True, help="How long to wait, in seconds.")
 @on_cluster
 def fs_flush(path: str, timeout: float, at: str) -> None:
     """Wait until everything below PATH is on all nodes that should hold it."""
@@ -339,10 +339,10 @@ def fs_flush(path: str, timeout: float, at: str) -> None:
 @fs.command("scrub")
 @on_cluster
 def fs_scrub(at: str) -> None:
-    """Verify every stored chunk on all nodes, and heal damaged ones. Exit status 1 when a file is lost."""
-    done = client(at, lambda c: c.fs.scrub())
-    report(done, title="verified")
-    if "lost" in done:
-        for file in done["lost"]:
+    """Verify every stored chunk on all nodes, and repair damaged ones. The exit status is 1 if a file is lost."""
+    summary = client(at, lambda c: c.fs.scrub())
+    report(summary, title="verified")
+    if "lost" in summary:
+        for file in summary["lost"]:
             say(f"{file['reason']}: {file['action']}")
         sys.exit(1)

@@ -1,4 +1,4 @@
-"""``gostore glossary``: what a word means."""
+"""``gostore glossary``: looks up terms of distributed systems."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from gostore.core.glossary import GLOSSARY, MEANINGS, find
 @click.argument("word", nargs=-1)
 @command
 def glossary(word: tuple[str, ...]) -> None:
-    """Explain a WORD of distributed systems, such as quorum. Without one, list the words."""
-    asked = " ".join(word)
-    if not asked:
+    """Explain a distributed systems term, such as quorum. Without WORD, list all terms."""
+    query = " ".join(word)
+    if not query:
         click.echo(click.wrap_text(", ".join(MEANINGS)))
         click.echo("`gostore glossary WORD` explains one of them.")
         print_json({"words": MEANINGS})
         return
-    if (known := find(asked)) is None:
-        near = get_close_matches(asked.lower(), {name.lower(): name for name in MEANINGS}, cutoff=0.5)
+    if (term := find(query)) is None:
+        near = get_close_matches(query.lower(), {name.lower(): name for name in MEANINGS}, cutoff=0.5)
         hint = f"did you mean {' or '.join(map(repr, near))}? " if near else ""
-        raise NotFound(f"the glossary has no word {asked!r}; {hint}`gostore glossary` lists all words")
-    names = next(names for names in GLOSSARY if known in names.split(", "))
-    click.echo(click.wrap_text(f"{names}: {MEANINGS[known]}"))
-    print_json({"word": known, "meaning": MEANINGS[known]})
+        raise NotFound(f"the glossary has no word {query!r}; {hint}`gostore glossary` lists all words")
+    names = next(names for names in GLOSSARY if term in names.split(", "))
+    click.echo(click.wrap_text(f"{names}: {MEANINGS[term]}"))
+    print_json({"word": term, "meaning": MEANINGS[term]})

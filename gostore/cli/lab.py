@@ -1,4 +1,4 @@
-"""``gostore lab``: list the labs, open one, hand one out, grade submissions, prove a lab."""
+"""``gostore lab``: the commands that list, open, create, validate, hand out and grade labs."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ from gostore.core.errors import BadRequest, NotSupported
 from gostore.install import how_to_install
 
 NAMES_MAX: Final = 10
-"""Files that one line names."""
+"""The maximum number of ungraded files that the warning lists by name."""
 
 
 @click.group()
 def lab() -> None:
-    """Labs: list them, run one in JupyterLab, grade submissions."""
+    """List labs, open one in JupyterLab, or grade submissions."""
 
 
 labs_option = click.option("--labs", "folder", help="The folder of the labs.")
 seeds_option = click.option(
-    "--seeds", type=click.IntRange(1, 1_000_000), help="How many seeds from there on.  [default: as the lab says]"
+    "--seeds", type=click.IntRange(1, 1_000_000), help="Number of seeds, from --seed on.  [default: set by the lab]"
 )
 
 
 secret_option = click.option(
     "--secret", metavar="FILE", type=INPUT_FILE,
-    help="A file with your secret: each student is graded on seeds of their own.",
+    help="A file with your secret: each student is graded with different seeds.",
 )  # fmt: skip
 
 
@@ -41,7 +41,7 @@ secret_option = click.option(
 @labs_option
 @command
 def lab_list(folder: str | None) -> None:
-    """The labs, with what each is about."""
+    """List the labs with their points and titles."""
     from gostore.lab import find_labs, labs_folder
 
     labs = find_labs(labs_folder(folder))
@@ -68,14 +68,15 @@ def lab_run(name: str, folder: str | None) -> None:
         raise NotSupported(f"JupyterLab is missing here; it comes with gostore[notebook]: {how_to_install('notebook')}")
 
     entry = find_lab(folder, name)
-    if "_materials" in entry.folder.parts:  # in the installed package, where an upgrade deletes what a student wrote
-        own = Path("gostore-materials")
-        copy(own)
-        entry = find_lab(own / "labs", entry.name)
+    # It is in the installed package, where an upgrade would delete the student's work.
+    if "_materials" in entry.folder.parts:
+        local_copy = Path("gostore-materials")
+        copy(local_copy)
+        entry = find_lab(local_copy / "labs", entry.name)
         say(f"This is your own copy: {entry.folder}")
     notebook = entry.folder / f"{entry.name}.ipynb"
     print_json({"lab": entry.name, "notebook": str(notebook)})
-    # JupyterLab refuses to run as root without it, for example in a container.
+    # Without this option, JupyterLab refuses to run as root, for example in a container.
     root = ["--allow-root"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
     sys.exit(subprocess.run([sys.executable, "-P", "-m", "jupyterlab", *root, str(notebook)], check=False).returncode)
 
@@ -85,12 +86,12 @@ def lab_run(name: str, folder: str | None) -> None:
 @click.argument("files", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--reference", is_flag=True, help="Grade the reference solution.")
 @click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/languages.md).")
-@click.option("--break-it", "schedules", is_flag=True, help="Grade the schedules that expose planted mistakes.")
+@click.option("--break-it", "schedules", is_flag=True, help="Grade the schedules that expose seeded bugs.")
 @click.option(
     "--jobs",
     default=0,
     type=click.IntRange(0, 256),
-    help="Processes; 0: one a processor, and for a single submission as many as are free.",
+    help="Number of processes; 0: one per CPU core, or per idle core for a single submission.",
 )
 @click.option("--csv", "table", type=FILE, help="Write a table of all points.")
 @click.option("--gradescope", type=FILE, help="Write Gradescope's results.json.")
@@ -101,10 +102,10 @@ def lab_run(name: str, folder: str | None) -> None:
 )  # fmt: skip
 @click.option(
     "--gradebook", metavar="FILE", type=INPUT_FILE,
-    help="Replace the marks in nbgrader's gradebook.db, after `nbgrader autograde`.",
+    help="Replace the grades in nbgrader's gradebook.db, after `nbgrader autograde`.",
 )  # fmt: skip
 @secret_option
-@click.option("--student", metavar="NAME", help="Whose submission it is, when its place does not say so (--secret).")
+@click.option("--student", metavar="NAME", help="The student's name for --secret, if the file's path lacks it.")
 @labs_option
 @seed_option
 @seeds_option
@@ -114,9 +115,10 @@ def lab_grade(
     table: Path | None, gradescope: Path | None, junit: Path | None, moodle: Path | None, gradebook: Path | None,
     secret: Path | None, student: str | None, folder: str | None, seed: int, seeds: int | None,
 ) -> None:  # fmt: skip
-    """Grade FILES: notebooks, Python files, or folders of them. Exit status 0: all have full marks.
+    """Grade FILES: notebooks, Python files, or folders of them.
 
-    After Ctrl-C the tables hold what has been graded so far.
+    The exit status is 0 if all get full marks. After Ctrl-C, the output files contain the submissions that were graded
+    so far.
     """
     from gostore.lab import reports
     from gostore.lab.breaking import schedules_lab
@@ -132,27 +134,34 @@ def lab_grade(
     _check_one(files, reference, program)
     if program is not None:
         _grade_program(entry, program, seed, seeds)
-    found = [entry.reference] if reference else submissions_in(files, entry.name)
-    _name_others(left_out(files, found))
-    if (len(found) > 1 and (gradescope or student)) or (student and not secret):
+    submissions = [entry.reference] if reference else submissions_in(files, entry.name)
+    _warn_not_graded(left_out(files, submissions))
+    if (len(submissions) > 1 and (gradescope or student)) or (student and not secret):
         raise BadRequest("--gradescope and --student are for one FILE, and --student needs --secret")
     sheet = read_moodle(moodle) if moodle is not None else None
     book = open_gradebook(gradebook) if gradebook is not None else None
     for parent in {target.parent for target in (table, gradescope, junit) if target is not None}:
-        parent.mkdir(parents=True, exist_ok=True)  # before the work, as is every other refusal
-    own = None
-    students = {str(file): student or student_of(file, files) for file in found}
+        parent.mkdir(parents=True, exist_ok=True)  # Fail before grading starts, like the other checks.
+    student_seeds = None
+    students = {str(file): student or student_of(file, files) for file in submissions}
     if secret is not None:
-        known = read_secret(secret)
-        own = [seed_of(known, students[str(file)], entry.name) for file in found]
+        secret_value = read_secret(secret)
+        student_seeds = [seed_of(secret_value, students[str(file)], entry.name) for file in submissions]
     progress = _Progress(students, table)
     try:
         rows = reports.grade_files(
-            entry, found, seed=seed, seeds=seeds, jobs=jobs, done=progress.done, own=own, told=_tell
+            entry,
+            submissions,
+            seed=seed,
+            seeds=seeds,
+            jobs=jobs,
+            done=progress.done,
+            own=student_seeds,
+            told=_print_first_failure,
         )
     except KeyboardInterrupt:
         rows = progress.stopped()
-    if len(found) == 1:
+    if len(submissions) == 1:
         _show(rows[0], reports)
     if gradescope is not None:
         reports.write_gradescope(rows[0], gradescope)
@@ -160,18 +169,18 @@ def lab_grade(
         reports.write_junit(rows, junit)
     _fill(progress.settled(), sheet, book)
     points, points_max = sum(row.grade.points for row in rows), sum(row.grade.points_max for row in rows)
-    status = INTERRUPTED if len(rows) < len(found) else int(points < points_max)
-    if len(found) == 1:
+    status = INTERRUPTED if len(rows) < len(submissions) else int(points < points_max)
+    if len(submissions) == 1:
         print_json(reports.as_figures(rows[0]))
     else:
-        every = [{"file": row.file, "error": row.error, **reports.as_figures(row)} for row in rows]
-        print_json({"points": points, "points_max": points_max, "checks": [], "submissions": every})
+        details = [{"file": row.file, "error": row.error, **reports.as_figures(row)} for row in rows]
+        print_json({"points": points, "points_max": points_max, "checks": [], "submissions": details})
     if status:
         sys.exit(status)
 
 
 def _fill(rows: Sequence[Any], sheet: Any, book: Any) -> None:
-    """Put the grades into Moodle's worksheet and nbgrader's database, if they are wanted there."""
+    """Write the grades into Moodle's worksheet and nbgrader's database, if these were given."""
     from gostore.lab.gradebook import fill_gradebook
     from gostore.lab.moodle import fill_moodle
 
@@ -183,29 +192,29 @@ def _fill(rows: Sequence[Any], sheet: Any, book: Any) -> None:
         say("\n".join(fill_gradebook(rows, book)))
 
 
-def _name_others(files: Sequence[Path]) -> None:
+def _warn_not_graded(files: Sequence[Path]) -> None:
     if files:
         names = ", ".join(map(str, files[:NAMES_MAX])) + (", ..." if len(files) > NAMES_MAX else "")
         say(f"not graded: {names}; expected a notebook, a Python file, or a zip archive with one of these")
 
 
 class _Progress:
-    """Says what is graded, and keeps the table up to date: a run that is stopped has lost nothing."""
+    """Prints the grading progress, and saves the CSV table after each submission, in case of an interrupt."""
 
     def __init__(self, students: Mapping[str, str], table: Path | None) -> None:
         self.rows: list[Any] = []
         self._students = students
-        self._place = {file: number for number, file in enumerate(students)}
+        self._position = {file: number for number, file in enumerate(students)}
         self._table = table
         self._began_s = time.monotonic()
 
     def stopped(self) -> list[Any]:
-        """What has been graded so far; the command ends when that is nothing."""
-        say(f"stopped: {len(self.rows)} of {len(self._place)} submissions are graded")
+        """Report an interrupt and return the rows graded so far. Exits the program if there are none."""
+        say(f"stopped: {len(self.rows)} of {len(self._position)} submissions are graded")
         return self.rows or sys.exit(INTERRUPTED)
 
     def settled(self) -> list[Any]:
-        """Without the students of whom another file still waits: the best of their files counts."""
+        """Return the rows of the students whose files have all been graded, because a student's best file counts."""
         graded = {row.file for row in self.rows}
         waiting = {student for file, student in self._students.items() if file not in graded}
         return [row for row in self.rows if self._students[row.file] not in waiting]
@@ -213,10 +222,10 @@ class _Progress:
     def done(self, row: Any) -> None:
         from gostore.lab.reports import write_csv
 
-        bisect.insort(self.rows, row, key=lambda row: self._place[row.file])
+        bisect.insort(self.rows, row, key=lambda row: self._position[row.file])
         if self._table is not None:
             write_csv(self.rows, self._students, self._table)
-        count, done = len(self._place), len(self.rows)
+        count, done = len(self._position), len(self.rows)
         if count == 1:
             return
         left_s = (time.monotonic() - self._began_s) / done * (count - done)
@@ -225,8 +234,8 @@ class _Progress:
         say(f"[{done}/{count}{left}] {points}  {row.file}  {row.error}".rstrip())
 
 
-def _tell(failed: Any) -> None:
-    """The first failure of a submission, while the other checks go on."""
+def _print_first_failure(failed: Any) -> None:
+    """Print a submission's first failed check while the other checks are still running."""
     say(f"{failed.name.replace('_', ' ')}: {failed.told[0]}\nThe other checks go on.")
 
 
@@ -236,12 +245,14 @@ def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) ->
 
 
 def _grade_program(entry: Any, command: str, seed: int, seeds: int | None) -> NoReturn:
-    """A program instead of a class; it ends this process as the others do."""
+    """Grade an external program instead of a class, print the result, and exit with the usual status."""
     from gostore.lab import reports
     from gostore.lab.grader import grade
     from gostore.programs.program import program
 
-    row = reports.Row(command, grade(entry, program(shlex.split(command)), seed=seed, seeds=seeds, told=_tell))
+    row = reports.Row(
+        command, grade(entry, program(shlex.split(command)), seed=seed, seeds=seeds, told=_print_first_failure)
+    )
     _show(row, reports)
     print_json(reports.as_figures(row))
     sys.exit(int(row.grade.points < row.grade.points_max))
@@ -263,14 +274,14 @@ def _show(row: Any, reports: Any) -> None:
 
 @lab.command("prove")
 @click.argument("name")
-@click.option("--solutions", is_flag=True, help="Grade the solutions alone, for example on many seeds.")
-@click.option("--mutants", is_flag=True, help="Change the solutions by small mistakes, and list what no check catches.")
+@click.option("--solutions", is_flag=True, help="Grade only the solutions, for example with many seeds.")
+@click.option("--mutants", is_flag=True, help="Mutate the solutions, and list the mutants that no check catches.")
 @labs_option
 @seed_option
 @seeds_option
 @command
 def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, seed: int, seeds: int | None) -> None:
-    """Show that a lab is sound: its solutions pass, and every classical mistake is caught by the check it names."""
+    """Validate a lab: its solutions must pass, and each of its known wrong solutions must fail the intended check."""
     from dataclasses import asdict
 
     from gostore.lab import proof
@@ -287,14 +298,14 @@ def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, see
     mistakes = "" if solutions else f"; {caught} of {len(result.mistakes)} mistakes caught as intended"
     full = f"{sum(result.solutions.values())} of {len(result.solutions)} solutions have full marks"
     click.echo(f"{entry.name}: {result.seeds} seeds; {full}{mistakes}")
-    figures = {**result.solutions, "seeds": result.seeds}
-    print_json(figures | {"mistakes": [asdict(mistake) for mistake in result.mistakes]})
+    proof_summary = {**result.solutions, "seeds": result.seeds}
+    print_json(proof_summary | {"mistakes": [asdict(mistake) for mistake in result.mistakes]})
     if not result.fine:
         sys.exit(1)
 
 
 def _try_mutants(entry: Any) -> NoReturn:
-    """It goes on where it was stopped, and ends this process as the others do."""
+    """Run mutation testing on a lab's solutions, resuming an interrupted run, then print the result and exit."""
     from gostore.lab.mutants import try_mutants
 
     results = try_mutants(entry, say)
@@ -303,7 +314,7 @@ def _try_mutants(entry: Any) -> NoReturn:
     count, survivors = len(results.caught) + len(results.survivors), len(results.survivors)
     click.echo(f"{entry.name}: {count} mutants, {len(results.caught)} caught, {survivors} survive")
     if results.unexplained:
-        click.echo(f"{len(results.unexplained)} have no reason yet: write it beside each in {results.file}")
+        click.echo(f"{len(results.unexplained)} have no explanation yet: add one for each in {results.file}")
     print_json({"mutants": count, "caught": len(results.caught), "survivors": results.survivors})
     sys.exit(int(bool(results.unexplained)))
 
@@ -314,7 +325,7 @@ def _try_mutants(entry: Any) -> NoReturn:
 @labs_option
 @command
 def lab_handout(name: str, target: Path, folder: str | None) -> None:
-    """Copy what students get: README, notebook, public checks; no solutions."""
+    """Copy the files that students get: README, notebook and public checks, but no solutions."""
     from gostore.lab.handout import handout
     from gostore.lab.labs import find_lab
 
@@ -333,7 +344,7 @@ def lab_handout(name: str, target: Path, folder: str | None) -> None:
 def lab_export(
     name: str, gradescope: Path | None, nbgrader: Path | None, secret: Path | None, folder: str | None
 ) -> None:
-    """Write a lab in the form that a learning platform needs."""
+    """Export a lab for a learning platform: Gradescope or nbgrader."""
     from gostore.lab.labs import find_lab
 
     entry = find_lab(folder, name)
@@ -359,11 +370,11 @@ def lab_export(
 
 @lab.command("new")
 @click.argument("name")
-@click.option("--protocol", is_flag=True, help="The class runs on every node and sends messages.")
+@click.option("--protocol", is_flag=True, help="Create a lab whose class runs on every node and sends messages.")
 @labs_option
 @command
 def lab_new(name: str, protocol: bool, folder: str | None) -> None:
-    """Write the skeleton of a lab of your own, such as 20_my_lab."""
+    """Create the skeleton of a new lab, such as 20_my_lab."""
     from gostore.lab.handout import skeleton
 
     written = skeleton(Path(folder or "labs") / name, protocol=protocol)

@@ -1,4 +1,4 @@
-"""``gostore materials``: a copy of the notebooks and labs, for those who installed the package."""
+"""``gostore materials``: copies the notebooks and labs out of the installed package."""
 
 from __future__ import annotations
 
@@ -27,5 +27,5 @@ def materials(folder: Path, solutions: bool) -> None:
     if solutions:
         click.echo(f"{folder} holds the solutions of the labs: keep it where no student can read it")
     click.echo(f"Open them with: jupyter lab {folder}   (if it is missing, {how_to_install('notebook')})")
-    figures = {"folder": str(folder), "copied": len(copied.new), "kept": len(copied.kept)}
-    report(figures, title="materials")
+    summary = {"folder": str(folder), "copied": len(copied.new), "kept": len(copied.kept)}
+    report(summary, title="materials")

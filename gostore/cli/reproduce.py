@@ -1,4 +1,4 @@
-"""``gostore reproduce``: published figures, computed anew."""
+"""``gostore reproduce``: reruns published experiments and compares the results with the paper's."""
 
 from __future__ import annotations
 
@@ -13,52 +13,51 @@ from gostore.cli.common import FILE, INTERRUPTED, command, explain, print_json, 
 
 @click.command()
 @click.argument("name", required=False)
-@click.option(
-    "--trials", type=click.IntRange(2, 1_000_000), help="Runs of each setting.  [default: as many as the paper]"
-)
-@click.option("-o", "--output", type=FILE, help="The figure: a .png, .pdf or .svg file.  [default: NAME.png]")
+@click.option("--trials", type=click.IntRange(2, 1_000_000), help="Runs per setting.  [default: as in the paper]")
+@click.option("-o", "--output", type=FILE, help="The plot: a .png, .pdf or .svg file.  [default: NAME.png]")
 @click.option(
     "--file", type=FILE,
-    help="Keep every finished run there; after an interrupt, the same command goes on.",
+    help="Save each finished run in this file, so that the same command resumes after an interrupt.",
 )  # fmt: skip
 @command
 def reproduce(name: str | None, trials: int | None, output: Path | None, file: Path | None) -> None:
-    """Repeat a published experiment, NAME, and draw it beside the published figures. Without NAME, list them.
+    """Rerun the published experiment NAME, and plot its results next to the published ones.
 
-    Each is a notebook with a class, a sweep and a figure; `gostore materials` copies them.
+    Without NAME, list the experiments. Each is a notebook with a class, a sweep and a plot; `gostore materials` copies
+    them.
     """
     from gostore.experiments.sweeps import reproduce as studies
 
     if name is None:
-        known = [{"name": study.name, "reproduces": study.figure} for study in studies.studies().values()]
-        table(known, title="gostore reproduce NAME", whole=["name"])
-        print_json({"studies": known})
+        rows = [{"name": study.name, "reproduces": study.figure} for study in studies.studies().values()]
+        table(rows, title="gostore reproduce NAME", whole=["name"])
+        print_json({"studies": rows})
         return
     study = studies.study_of(name)
     say(f"{study.figure}\n{study.notebook}")
     try:
-        figures = studies.reproduce(study, output or Path(f"{name}.png"), trials=trials, file=file)
+        result = studies.reproduce(study, output or Path(f"{name}.png"), trials=trials, file=file)
     except KeyboardInterrupt:
         say("interrupted before there was anything to compare")
         sys.exit(INTERRUPTED)
-    short = [{name: _short(value) for name, value in row.items()} for row in figures["comparison"]]
+    short = [{name: _short(value) for name, value in row.items()} for row in result["comparison"]]
     table(short, title=study.figure)
-    few = len(figures["comparison"]) - figures["compared"]
+    undecided = len(result["comparison"]) - result["compared"]
     click.echo(
-        f"{figures['agree']} of {figures['compared']} published figures lie from low to high."
-        + (f" For {few} there are too few runs to tell." if few else "")
+        f"{result['agree']} of {result['compared']} published values lie between low and high."
+        + (f" For {undecided} there are too few runs to tell." if undecided else "")
     )
     explain(study.fitted)
-    click.echo(f"The figure is in {figures['figure']}" + ("" if figures["complete"] else "; the run was interrupted"))
-    print_json(figures)
-    if not figures["complete"]:
+    click.echo(f"The plot is in {result['figure']}" + ("" if result["complete"] else "; the run was interrupted"))
+    print_json(result)
+    if not result["complete"]:
         sys.exit(INTERRUPTED)
-    if figures["failed"]:
+    if result["failed"]:
         sys.exit(1)
 
 
 def _short(value: Any) -> Any:
-    """Four digits are enough for people; the JSON line has all."""
+    """Format a table cell, rounding floats to about four digits. The JSON output keeps the full precision."""
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, float):

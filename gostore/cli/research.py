@@ -1,4 +1,4 @@
-"""Simulated runs, benchmarks, and what is done with their records: sim, bench, trace."""
+"""The commands for simulated runs, benchmarks and saved journals: sim, bench and trace."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from gostore.core.errors import BadRequest
 
 
 @click.command()
-@click.option("--nodes", default=5, show_default=True, type=click.IntRange(1, 64), help="How many node processes.")
+@click.option("--nodes", default=5, show_default=True, type=click.IntRange(1, 64), help="Number of simulated nodes.")
 @seed_option
 @click.option(
-    "--seeds", default=1, show_default=True, type=click.IntRange(1, 1_000_000), help="How many seeds from there on."
+    "--seeds", default=1, show_default=True, type=click.IntRange(1, 1_000_000), help="Number of seeds, from --seed on."
 )
 @click.option(
     "--seconds",
@@ -30,26 +30,34 @@ from gostore.core.errors import BadRequest
     "profile",
     default="swarm",
     show_default=True,
-    help="none, crash, network, promised, swarm, disks or busy.",
+    help="The fault profile: none, crash, network, promised, swarm, disks or busy.",
 )
 @click.option(
     "--replication", default="raft", show_default=True, type=click.Choice(["raft", "primary_backup", "quorum"]),
-    help="How db holds its copies; primary_backup and quorum are lessons, which break promises.",
+    help="The replication policy of db; primary_backup and quorum are teaching modes that violate its guarantees.",
 )  # fmt: skip
-@click.option("--shards", default=16, show_default=True, type=click.IntRange(1, 1024), help="Of db; fewer run faster.")
 @click.option(
-    "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Processes; 0: one for each processor."
+    "--shards",
+    default=16,
+    show_default=True,
+    type=click.IntRange(1, 1024),
+    help="Number of db shards; fewer run faster.",
+)
+@click.option(
+    "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Number of processes; 0: one per CPU core."
 )
 @click.option(
     "--tally", metavar="FILE", type=FILE,
-    help="Keep every finished run there, and run only the seeds that it does not have for this commit.",
+    help="Record each finished run in this file, and skip the seeds that it already has for this commit.",
 )  # fmt: skip
 @click.option(
     "--shrink", "tries", default=64, show_default=True, type=click.IntRange(min=0),
-    help="Runs that may be spent on a smaller schedule for the first failing seed.",
+    help="The maximum number of runs for minimizing the fault schedule of the first failing seed.",
 )  # fmt: skip
-@click.option("--replay", "token", metavar="TOKEN", help="Run what an earlier failure printed, instead of a seed.")
-@click.option("--at", "moment", metavar="N", type=click.IntRange(min=0), help="With --replay: every node at event N.")
+@click.option("--replay", "token", metavar="TOKEN", help="Replay the token that a failed run printed.")
+@click.option(
+    "--at", "moment", metavar="N", type=click.IntRange(min=0), help="With --replay: show all nodes at event N."
+)
 @click.option(
     "--save", metavar="DIR", type=FOLDER,
     help="Write the journal and the space-time diagram of the first failing run (or of the replay) there.",
@@ -59,21 +67,24 @@ def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None,
 ) -> None:  # fmt: skip
-    """Simulated runs with all checks on. The same seed gives the same trace; a failing one names its replay."""
+    """Run deterministic simulations with faults and all checks.
+
+    The same seed gives the same trace. A failing run prints a token for --replay.
+    """
     from gostore.experiments import sim_command
     from gostore.experiments.soak import SoakPlan
 
     if token is not None:
-        figures = sim_command.replay_run(token, moment, save, say)
+        summary = sim_command.replay_run(token, moment, save, say)
     elif moment is not None:
-        raise BadRequest("--at goes with --replay: it stops the run that a token names")
+        raise BadRequest("--at goes with --replay: it stops the replayed run at that event")
     else:
         plan = SoakPlan(nodes, seconds, profile, replication, shards)
-        figures = sim_command.run_seeds(
+        summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )
-    report(figures, title="simulation")
-    if figures["violations"] or figures["unknown"]:
+    report(summary, title="simulation")
+    if summary["violations"] or summary["unknown"]:
         sys.exit(1)
 
 
@@ -82,17 +93,17 @@ def sim(
 @click.option(
     "--vs",
     default="",
-    help="Peers to run beside us, with commas between them (launch: dask; db: etcd, redis, pysyncobj; "
+    help="Other systems to compare with, separated by commas (launch: dask; db: etcd, redis, pysyncobj; "
     "rpc: aiorpcx, rpyc, pyzmq, grpc, raw).",
 )
 @click.option("--rounds", default=5, show_default=True, type=click.IntRange(1, 100))
-@click.option("--full", is_flag=True, help="sim: also what takes half an hour, the growth of memory and 1,000 members.")
+@click.option("--full", is_flag=True, help="For sim: also measure memory growth and 1,000 members (half an hour).")
 @command
 def bench(what: str, vs: str, rounds: int, full: bool) -> None:
-    """Speed, against named peers in the same run. A ratio above 1 means ours is better."""
+    """Run a benchmark, comparing GoStore with other systems in the same run. A ratio above 1 favours GoStore."""
     peers = [peer for peer in vs.split(",") if peer]
     if full and what != "sim":
-        raise BadRequest(f"--full: `bench {what}` has no longer form; leave it out")
+        raise BadRequest(f"--full: `bench {what}` has no extended version; leave it out")
     if what == "sim":
         from gostore.bench.sim import bench_sim
 
@@ -126,12 +137,12 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
     help="A space-time diagram (text, svg), a file for ShiViz or Perfetto, or a table (CSV).",
 )
 @click.option("-o", "--output", type=click.Path(path_type=Path), help="The file to write.  [default: standard output]")
-@click.option("--kind", "kinds", multiple=True, help="Only events of this kind; may be given again.")
-@click.option("--node", "nodes", multiple=True, help="Only events of this node; may be given again.")
-@click.option("--category", "categories", multiple=True, help="Only events of this category; may be given again.")
-@click.option("--since", "since_s", type=float, metavar="SECONDS", help="Loop time; see the column time_s.")
-@click.option("--until", "until_s", type=float, metavar="SECONDS", help="Loop time, as for --since.")
-@click.option("--events", "events_max", default=120, show_default=True, help="How many a diagram shows: the latest.")
+@click.option("--kind", "kinds", multiple=True, help="Only events of this kind; may be repeated.")
+@click.option("--node", "nodes", multiple=True, help="Only events of this node; may be repeated.")
+@click.option("--category", "categories", multiple=True, help="Only events of this category; may be repeated.")
+@click.option("--since", "since_s", type=float, metavar="SECONDS", help="Start time, as in the column time_s.")
+@click.option("--until", "until_s", type=float, metavar="SECONDS", help="End time, as in the column time_s.")
+@click.option("--events", "events_max", default=120, show_default=True, help="A diagram shows only the last N events.")
 @command
 def trace(file: Path, form: str, output: Path | None, events_max: int, **wanted: Any) -> None:
     """Show or convert FILE, a journal that was saved with `journal.save(FILE)`."""
@@ -139,9 +150,9 @@ def trace(file: Path, form: str, output: Path | None, events_max: int, **wanted:
     from gostore.trace.convert import convert
 
     journal = Journal.load(file)
-    chosen = {name: value or None for name, value in wanted.items() if name in ("nodes", "categories")}
+    filters = {name: value or None for name, value in wanted.items() if name in ("nodes", "categories")}
     limits = {name: wanted[name] for name in ("since_s", "until_s")}
-    events = journal.select(*wanted["kinds"], **chosen, **limits)
+    events = journal.select(*wanted["kinds"], **filters, **limits)
     if form in ("text", "svg"):
         from gostore.viz.spacetime import space_time
 
@@ -153,5 +164,5 @@ def trace(file: Path, form: str, output: Path | None, events_max: int, **wanted:
         click.echo(text)
     else:
         output.write_text(text + "\n", encoding="utf-8")
-    figures = {"events": len(events), "format": form, "complete": journal.complete}
-    print_json(figures | {"output": str(output) if output else None})
+    summary = {"events": len(events), "format": form, "complete": journal.complete}
+    print_json(summary | {"output": str(output) if output else None})

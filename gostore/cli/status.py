@@ -1,4 +1,4 @@
-"""``gostore status``: any running cluster at a glance."""
+"""``gostore status``: shows the members and the health of a running cluster."""
 
 from __future__ import annotations
 
@@ -13,26 +13,27 @@ from gostore.cli.common import client, on_cluster, print_json, say, shown_size, 
 from gostore.client import health
 
 PASSING_S: Final = 6.0
-"""What may end by itself, such as an election, is a problem when it lasts longer."""
+"""How long a transient problem, such as an election, may last before it is reported, in seconds."""
 
 TOTAL_S: Final = 2 * PASSING_S
-"""How long one such problem after the other is waited for."""
+"""The maximum total time to wait while one transient problem follows another, in seconds."""
 
 PAUSE_S: Final = 0.3
-"""Between two looks meanwhile."""
+"""The interval between status polls while waiting for transient problems to end, in seconds."""
 
 WIDE: Final = 100
-"""Columns of a terminal that has room for all figures."""
+"""The terminal width, in characters, from which the status table shows all its columns."""
 
 
 @click.command()
 @on_cluster
 def status(at: str) -> None:
-    """The members of a running cluster, what they hold, and what to do. Exit status 1 when somebody should act.
+    """Show the members of a running cluster, the data they hold, and any problems with their remedies.
 
-    Any member can be asked, also one of `gostore node`: --at HOST:PORT, with the secret in GOSTORE_SECRET.
+    The exit status is 1 if an operator should act. Any member can be queried, including one started with `gostore
+    node`: pass --at HOST:PORT, with the secret in GOSTORE_SECRET.
     """
-    found = client(at, _look)
+    snapshot = client(at, _look)
     wide = shutil.get_terminal_size().columns >= WIDE
     rows = [
         {
@@ -45,40 +46,41 @@ def status(at: str) -> None:
             **({"chunks": node["chunks"]} if wide else {}),
             "files": shown_size(node["bytes"]),
         }
-        for node in found["nodes"]
+        for node in snapshot["nodes"]
     ]
-    table(rows, title=f"{found['name']}, epoch {found['epoch']}", whole=("node", "state", "address"))
-    for line in (*found["notes"], *found["problems"]):
+    table(rows, title=f"{snapshot['name']}, epoch {snapshot['epoch']}", whole=("node", "state", "address"))
+    for line in (*snapshot["notes"], *snapshot["problems"]):
         say(line)
-    print_json(found)
-    if found["problems"]:
+    print_json(snapshot)
+    if snapshot["problems"]:
         sys.exit(1)
 
 
 async def _look(c: Any) -> dict[str, Any]:
-    """The snapshot of the cluster, with ``problems`` (those that last), ``complete`` and ``notes``.
+    """Return the cluster's status snapshot, with the added keys ``problems`` (persistent ones), ``complete`` and
+    ``notes``.
 
-    ``complete``: every copy exists that can be made, so that another node can be stopped, also if a file is lost.
+    ``complete``: all replicas that can be created exist, so another node can be stopped, even if a file is lost.
 
-    One passing problem may follow from another: a node is silent, then its copies are missing. So it takes a look
-    without any to say that all is well.
+    One transient problem can lead to another: first a node is unresponsive, then its replicas are missing. The cluster
+    is therefore reported healthy only after a poll that finds no problem.
     """
     cluster = await c.attach()
     loop = asyncio.get_running_loop()
-    begun_s = loop.time()
+    start_s = loop.time()
     since_s: dict[str, float] = {}
     while True:
-        found: dict[str, Any] = await cluster.snapshot()
-        silent = [node["name"] for node in found["nodes"] if node["stale"]]
+        snapshot: dict[str, Any] = await cluster.snapshot()
+        silent = [node["name"] for node in snapshot["nodes"] if node["stale"]]
         answers = {name: status for name, status in cluster.statuses().items() if name not in silent}
         problems, now_s = health.problems(answers, silent), loop.time()
         since_s = {problem.kind: since_s.get(problem.kind, now_s) for problem in problems if problem.passing}
-        if now_s >= min([begun_s + TOTAL_S, *(when_s + PASSING_S for when_s in since_s.values())]) or not since_s:
+        if now_s >= min([start_s + TOTAL_S, *(when_s + PASSING_S for when_s in since_s.values())]) or not since_s:
             break
         await asyncio.sleep(PAUSE_S)
-    found["complete"] = health.complete(problems)
+    snapshot["complete"] = health.complete(problems)
     if any(status["repair"].get("lost") for status in answers.values()):
         problems += health.losses(await c.fs.lost())
-    found["problems"] = list(map(str, problems))
-    found["notes"] = health.notes(answers)
-    return found
+    snapshot["problems"] = list(map(str, problems))
+    snapshot["notes"] = health.notes(answers)
+    return snapshot

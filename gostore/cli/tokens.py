@@ -1,4 +1,4 @@
-"""``gostore token --new``: another REST token for a cluster that is stopped."""
+"""``gostore token --new``: replaces the REST token of a stopped cluster."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from gostore.core.errors import BadRequest
 
 
 def change_token(root: Path) -> None:
-    """Put a new token into the record of a cluster. Raises :class:`BadRequest` when that cannot be done here."""
+    """Write a new REST token into ``cluster.json``. Raises :class:`BadRequest` if it is missing or the cluster runs."""
     record = read_record(root)
     if record is None:
         raise BadRequest(

@@ -1,4 +1,4 @@
-"""``gostore test``: a workload against programs in any language."""
+"""``gostore test``: runs a Maelstrom-style workload against a program in any language."""
 
 from __future__ import annotations
 
@@ -17,29 +17,35 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
 @click.command(context_settings={"ignore_unknown_options": False})
 @click.option("-w", "--workload", "name", required=True, metavar="NAME", help="echo, unique-ids, broadcast, ...")
 @click.option("--nodes", "--node-count", default=5, show_default=True, type=click.IntRange(1, 100))
-@click.option("--seconds", "--time-limit", default=20.0, show_default=True, type=float, help="Of requests and faults.")
-@click.option("--rate", default=5.0, show_default=True, type=float, help="Requests a second, in total.")
-@click.option("--concurrency", metavar="N", help="Clients; 2n: two for each node. [default: as the workload needs]")
-@click.option("--latency", default=0.0, show_default=True, type=float, metavar="MS", help="Between nodes.")
+@click.option("--seconds", "--time-limit", default=20.0, show_default=True, type=float, help="Duration of the test.")
+@click.option("--rate", default=5.0, show_default=True, type=float, help="Requests per second, in total.")
+@click.option("--concurrency", metavar="N", help="Number of clients; 2n: two per node. [default: set by the workload]")
+@click.option("--latency", default=0.0, show_default=True, type=float, metavar="MS", help="Latency between nodes.")
 @click.option(
     "--latency-dist", default="constant", show_default=True, type=click.Choice(["constant", "uniform", "exponential"])
 )
 @click.option(
     "--faults", "--nemesis", default="", metavar="NAME,...",
-    help="partition, kill, pause, power_cut, loss, delay, duplicate, members.",
+    help="Faults to inject: partition, kill, pause, power_cut, loss, delay, duplicate, members.",
 )  # fmt: skip
 @click.option("--interval", "--nemesis-interval", default=10.0, show_default=True, type=float, metavar="SECONDS")
 @click.option("--topology", default="grid", show_default=True, help="grid, line, tree, tree2, tree3, tree4 or total.")
 @click.option("--consistency-model", "--consistency-models", default="strict-serializable", show_default=True)
-@click.option("--key-count", default=10, show_default=True, type=click.IntRange(1, 1000), help="Of transactions.")
+@click.option(
+    "--key-count",
+    default=10,
+    show_default=True,
+    type=click.IntRange(1, 1000),
+    help="Number of keys that transactions use.",
+)
 @click.option("--max-txn-length", default=4, show_default=True, type=click.IntRange(1, 100))
 @click.option("--max-writes-per-key", default=16, show_default=True, type=click.IntRange(1, 10_000))
-@click.option("--availability", metavar="SHARE", help="The least share of requests that succeed: 0 to 1, or total.")
-@click.option("--twice", is_flag=True, help="Run it again with the same seed, and compare.")
+@click.option("--availability", metavar="SHARE", help="The share of requests that must succeed: 0 to 1, or total.")
+@click.option("--twice", is_flag=True, help="Run twice with the same seed, and compare the runs.")
 @seed_option
 @click.option(
     "--save", metavar="DIR", type=FOLDER,
-    help="For the diagram, the history and the nodes' logs. [default: gostore-results/NAME]",
+    help="The folder for the diagram, the history and the nodes' logs. [default: gostore-results/NAME]",
 )  # fmt: skip
 @click.argument("program", nargs=-1, required=True, type=click.UNPROCESSED, metavar="-- PROGRAM [ARGUMENT]...")
 @command
@@ -49,10 +55,10 @@ def test(
     max_writes_per_key: int, availability: str | None, twice: bool, seed: int,
     save: Path | None, program: tuple[str, ...],
 ) -> None:  # fmt: skip
-    """Run a workload against a program in any language, and judge its answers.
+    """Run a workload against a program in any language, and check its replies.
 
-    The program is a node: it reads messages as lines of JSON and prints its own, as for Maelstrom. Ends with status 1
-    if a promise was broken, and with 3 if that is unknown.
+    The program acts as a node: it reads and prints messages as lines of JSON, as for Maelstrom. The exit status is 1 if
+    a property was violated, and 3 if the result is unknown.
     """
     from gostore.workloads.run import workload
 
@@ -66,30 +72,30 @@ def test(
         max_txn_length=max_txn_length, max_writes_per_key=max_writes_per_key, availability=_share(availability),
         twice=twice, seed=seed, logs=save,
     )  # fmt: skip
-    figures: dict[str, Any] = dict(result.figures)
-    show(figures, title=name)
+    metrics: dict[str, Any] = dict(result.figures)
+    show(metrics, title=name)
     result.space_time().save(save / "diagram.svg")
     result.history.save(save / "history.jsonl")
     click.echo(plain(str(result), lines=True))
     click.echo(f"The space-time diagram, the history and the nodes' logs are in {save}.")
-    print_json({**figures, "problems": list(result.problems)})
+    print_json({**metrics, "problems": list(result.problems)})
     if not result:
         sys.exit(1 if result.verdict == "invalid" else 3)
 
 
 def _share(text: str | None) -> float | None:
-    """``total`` is all of them."""
+    """Parse ``--availability`` into a fraction from 0 to 1. ``total`` means 1."""
     try:
-        found = None if text is None else 1.0 if text == "total" else float(text)
+        share = None if text is None else 1.0 if text == "total" else float(text)
     except ValueError:
-        found = -1.0
-    if found is not None and not 0 <= found <= 1:
+        share = -1.0
+    if share is not None and not 0 <= share <= 1:
         raise BadRequest(f"--availability {text}: expected a share from 0 to 1, or total")
-    return found
+    return share
 
 
 def _clients(text: str | None, nodes: int) -> int | None:
-    """``4n`` is four for each node."""
+    """Parse ``--concurrency`` into a number of clients. ``4n`` means four per node."""
     if text is None:
         return None
     number, each = text.removesuffix("n"), text.endswith("n")
