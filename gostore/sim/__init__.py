@@ -1,6 +1,11 @@
-"""Simulated clusters: the unmodified node on virtual time, with network, disks and clocks that fail on command.
+"""Deterministic simulation: unmodified nodes on virtual time, with fault injection for network, disks and clocks.
 
-:func:`simulate` creates a cluster; :class:`~gostore.sim.world.World` is its environment.
+:func:`simulate` creates a simulated cluster. It runs in a :class:`~gostore.sim.world.World`, which owns the scheduler
+(:mod:`gostore.sim.scheduler`), one event loop per node (:mod:`gostore.sim.loop`), the network (:mod:`gostore.sim.net`)
+and the disks (:mod:`gostore.sim.disk`).
+
+The package is large but flat on purpose. Its modules refer to each other too much for sub-packages to form layers: for
+example, the event loop opens sockets in the network, and the network posts callbacks to the event loop.
 """
 
 from __future__ import annotations
@@ -55,22 +60,24 @@ def simulate(
 ) -> SimCluster | SimProtocolCluster:
     """Simulate a cluster in this process: ``cluster = await gs.simulate(5, seed=7)``.
 
-    It can also be started with ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and your calls
-    determine everything that happens, so that every run can be repeated.
+    The cluster can also be started with ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and
+    your calls determine everything that happens, so every run is reproducible.
 
-    ``placement``, ``policies``, ``services``, ``settings`` and ``timeout_s`` as for :func:`gostore.launch.launch`; also
-    ``protocol``, ``others`` and ``channels``.
+    ``placement``, ``policies``, ``services``, ``settings``, ``timeout_s``, ``protocol``, ``others`` and ``channels``
+    have the same meaning as in :func:`gostore.launch.launch`.
 
-    ``latency``: how long messages between nodes take, in seconds: a number, a list of measured times, a distribution of
-    ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or a table of
-    regions such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The page "Simulate a cluster" has the
-    defaults.
+    ``latency`` sets the delay of messages between nodes, in seconds. It is a number, a list of measured times, a
+    distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
+    a table of regions such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The page "Simulate a
+    cluster" lists the defaults.
 
-    ``net`` and ``processor``: parameters of the simulated network and of the nodes' processors. ``trace_sink``: called
-    with a line of text for everything that happens. ``hashed``: whether ``cluster.sim.trace.sha256`` is wanted, with
-    which two runs are compared; the same run is faster without. ``virtual_s_max``, ``callbacks_max``: limits for a
-    single call to the cluster, in seconds of virtual time and in callbacks. A run that exceeds them raises a
-    :class:`~gostore.sim.errors.LimitError`; its events remain available.
+    ``net`` and ``processor`` configure the simulated network and the nodes' CPUs. ``trace_sink`` is called with a line
+    of text for everything that happens. ``hashed`` enables ``cluster.sim.trace.sha256``, the hash by which two runs are
+    compared; without it the run is the same, but faster.
+
+    ``virtual_s_max`` and ``callbacks_max`` limit a single call to the cluster, in seconds of virtual time and in
+    callbacks. A call that exceeds a limit raises :class:`~gostore.sim.errors.LimitError`; the events of the run remain
+    available.
 
     Raises :class:`~gostore.core.errors.ConfigError` and :class:`~gostore.core.errors.PolicyError`.
     """
@@ -103,9 +110,10 @@ def simulate(
 
 
 def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type], list[str]]:
-    """Services that were given by name, as classes: these find the clocks and random generators of their nodes.
+    """Load the services that were given by name as classes, so that they use their node's virtual clock and RNG.
 
-    Returns the names of those that cannot travel, too: nodes import them.
+    Return ``own`` extended by these classes, and the names of the services whose classes cannot be sent to a node. The
+    nodes import those services themselves.
     """
     from gostore.core.errors import PolicyError
     from gostore.services.user.declare import as_policies
@@ -114,10 +122,10 @@ def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type]
 
     imported: list[str] = []
     for name in names:
-        found, _ = as_policies([*own.values(), class_named(name)])
+        extended, _ = as_policies([*own.values(), class_named(name)])
         try:
-            checked_policy(*[*found.items()][-1])
-            own = found
+            checked_policy(*[*extended.items()][-1])
+            own = extended
         except PolicyError:
             imported.append(name)
     return own, imported

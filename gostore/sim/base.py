@@ -1,4 +1,4 @@
-"""What both kinds of simulated clusters share: the options of their world, and the processes of their nodes."""
+"""The options and the base class that simulated store clusters and simulated protocol clusters share."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from gostore.testbed.base import Cluster, check_number
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """How a simulated cluster runs, whatever its nodes do. See :func:`gostore.sim.simulate`."""
+    """Simulation settings that do not depend on the code the nodes run. See :func:`gostore.sim.simulate`."""
 
     seed: int | str = 0
     name: str = "gostore"
@@ -35,7 +35,7 @@ class Options:
     hashed: bool = True
 
     def world(self) -> World:
-        """A new world with these options. Raises :class:`~gostore.core.errors.ConfigError`."""
+        """Create a :class:`World` with these options. Raises :class:`~gostore.core.errors.ConfigError` if invalid."""
         check_number("timeout_s", self.timeout_s)
         check_world(self.seed, self.net, self.processor, self.trace_sink, self.virtual_s_max, self.callbacks_max)
         world = World(self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed)
@@ -47,15 +47,15 @@ class Options:
 
 
 class HasLife(Protocol):
-    """What a cluster remembers of one node."""
+    """The interface of a cluster's record of one node: ``life`` is the state of the node's process."""
 
     life: Life
 
 
 class SimulatedCluster(Cluster):
-    """A cluster in a world of its own.
+    """Base class of simulated clusters. It kills, pauses and resumes the processes of the nodes.
 
-    ``sim``: its world, with clock, trace and network.
+    ``sim`` is the cluster's own :class:`World`, which holds the virtual clock, the trace and the network.
     """
 
     world = "simulation"
@@ -70,7 +70,7 @@ class SimulatedCluster(Cluster):
 
     @abstractmethod
     def _of(self, name: str) -> HasLife:
-        """What this cluster remembers of a node."""
+        """Return this cluster's record of the node ``name``."""
 
     @property
     def seed(self) -> int | str:
@@ -89,28 +89,28 @@ class SimulatedCluster(Cluster):
     def _time(self) -> tuple[float, int]:
         return self.sim.now, int(EPOCH_S * 1000)
 
-    # faults of processes
+    # process faults
 
     def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
         self.sim.trace.add(self.sim.now, f"fault {kind} {dict(arguments)}")
         super()._publish_fault(kind, arguments)
 
     def check_fault(self, word: str, name: str) -> None:
-        """Raises :class:`BadRequest` when the process is in no state for this fault."""
+        """Raise :class:`BadRequest` if the fault kind ``word`` does not apply to the node's process in its state."""
         life = self.life_of(name)
         match word:
             case "kill" | "power_cut" if not life.alive:
-                wrong = "does not run"
+                problem = "does not run"
             case "pause" if life is not Life.RUNNING:
-                wrong = "cannot be paused"
+                problem = "cannot be paused"
             case "resume" if life is not Life.PAUSED:
-                wrong = "is not paused"
+                problem = "is not paused"
             case _:
                 return
-        raise BadRequest(f"{name} {wrong}; it {self.why_ended(name)}")
+        raise BadRequest(f"{name} {problem}; it {self.why_ended(name)}")
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
-        """End the process, which runs; ``power``: its machine loses power, too."""
+        """Kill the node's running process. With ``power``, also cut the power of its machine."""
         self._of(name).life = Life.KILLED
         if power:
             self.sim.power_cut(name)
@@ -127,11 +127,14 @@ class SimulatedCluster(Cluster):
 
 
 def weakly(method: Callable[..., None]) -> Callable[..., None]:
-    """Call the method while its object lives: a world does not keep its cluster alive."""
+    """Wrap a bound method in a callback that holds its object weakly and does nothing once the object is freed.
+
+    This keeps the callbacks of a simulation from keeping their cluster alive.
+    """
     reference = weakref.WeakMethod(method)
 
     def call(*arguments: object) -> None:
-        if (found := reference()) is not None:
-            found(*arguments)
+        if (bound := reference()) is not None:
+            bound(*arguments)
 
     return call

@@ -1,4 +1,4 @@
-"""The wall clock of a simulated machine: it can be wrong, run fast or slow, and jump."""
+"""The wall clock of a simulated machine, with offset, drift and jumps, and its hybrid logical clock."""
 
 from __future__ import annotations
 
@@ -6,11 +6,14 @@ from gostore.core.stamps import DRIFT_MS_MAX, LOGICAL_BITS, NodeStamps
 from gostore.sim.scheduler import EPOCH_S, Scheduler
 
 _AHEAD = DRIFT_MS_MAX + 1 << LOGICAL_BITS
-"""A stamp that is so far ahead of the wall clock is ignored."""
+"""A received timestamp that is at least this far ahead of the local wall clock is ignored. In timestamp units."""
 
 
 class SimClock:
-    """``wall = base + (virtual time - since) * rate``. Monotonic time (``loop.time()``) is never affected."""
+    """The wall clock of one simulated machine, which faults can set forward or back, or make drift.
+
+    It reads ``base + (virtual time - since) * rate``. Monotonic time (``loop.time()``) is never affected.
+    """
 
     __slots__ = ("_base", "_rate", "_scheduler", "_since")
 
@@ -24,21 +27,24 @@ class SimClock:
         return self._base + (self._scheduler.now - self._since) * self._rate
 
     def jump(self, seconds: float) -> None:
-        """Set the clock forward, or back when negative, at once."""
+        """Set the clock forward by ``seconds`` immediately, or back if ``seconds`` is negative."""
         self._rebase(self.wall_s() + seconds, self._rate)
 
     def drift(self, rate: float) -> None:
-        """From now on run at ``rate`` times true time: 1.0001 gains 100 ppm. Raises ``ValueError`` unless positive."""
+        """Make the clock run at ``rate`` times true time from now on: 1.0001 gains 100 ppm.
+
+        Raises ``ValueError`` unless ``rate`` is positive.
+        """
         if not rate > 0:
             raise ValueError(f"rate = {rate!r}: a clock runs forward; expected a number above 0")
         self._rebase(self.wall_s(), rate)
 
     def offset_s(self) -> float:
-        """How much it is ahead of true time."""
+        """Return the number of seconds by which this clock is ahead of true time."""
         return self.wall_s() - EPOCH_S - self._scheduler.now
 
     def heal(self) -> None:
-        """True time and true rate again."""
+        """Reset the clock to true time and remove its drift."""
         self._rebase(EPOCH_S + self._scheduler.now, 1.0)
 
     def _rebase(self, wall_s: float, rate: float) -> None:
@@ -48,7 +54,10 @@ class SimClock:
 
 
 class SimStamps(NodeStamps):
-    """Does the same without a call: each message of a simulation takes two stamps."""
+    """The hybrid logical clock of a simulated node: :class:`NodeStamps` with the wall clock inlined for speed.
+
+    Speed matters because every simulated message takes two timestamps.
+    """
 
     __slots__ = ()
     _clock: SimClock

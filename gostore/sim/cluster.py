@@ -1,4 +1,4 @@
-"""Simulated clusters of full nodes.
+"""Simulated clusters whose nodes run the whole store.
 
 The nodes run the same code as real ones, inside a :class:`~gostore.sim.world.World`. Because everything is in this
 process, the testbed reads the state of the nodes directly. A status, a snapshot or an event therefore costs the cluster
@@ -40,8 +40,9 @@ PORT: Final = 7_000
 REST_PORT: Final = 8_080
 
 LOOK_GAP_S: Final = 0.001
+"""Virtual seconds between two polls of the nodes while the testbed waits for a condition, in a cluster of five."""
 LOOK_GAP_S_MAX: Final = 2.0
-"""How often a waiting testbed looks at the nodes, in virtual seconds: in a cluster of five, and at least."""
+"""The longest interval between two polls of the nodes, in virtual seconds. Larger clusters are polled less often."""
 
 _RESERVED: Final = ("name", "data_dir", "cluster", "join", "host", "tcp_port", "udp_port", "policies", "secret")
 
@@ -49,15 +50,21 @@ _RESERVED: Final = ("name", "data_dir", "cluster", "join", "host", "tcp_port", "
 _SCALARS: Final = frozenset((int, float, str, bytes, bool, type(None)))
 
 
-def _travelled(event: Event) -> Event:
-    """The event as it arrives from a real node: it looks the same in both worlds, and shares no object with a node."""
-    if _SCALARS.issuperset(map(type, event.data.values())):  # the same as below, and quicker
+def _serialized_copy(event: Event) -> Event:
+    """Return a copy of the event as if it had been serialized and sent by a real node.
+
+    The copy has the same types as in a real cluster, and shares no mutable object with the node.
+    """
+    if _SCALARS.issuperset(map(type, event.data.values())):  # a fast path with the same result
         return Event(event.node, event.seq, event.kind, event.stamp, event.time_s, event.cause, dict(event.data))
     return Event.from_wire(msgpack.unpackb(msgpack.packb(event.to_wire())))
 
 
 class Machine:
-    """What the testbed knows of one node; it belongs to the world and does not keep the testbed alive."""
+    """The testbed's record of one simulated store node: its settings, its process state and its main coroutine.
+
+    The simulation holds this record, so the record must not keep the testbed alive.
+    """
 
     def __init__(self, name: str, settings: Mapping[str, Any], configure: Callable[[Machine], NodeConfig]) -> None:
         self.name = name
@@ -66,7 +73,7 @@ class Machine:
         self.why = ""
         self.join: tuple[str, ...] = ()
         self.new = False
-        """No other node can know it yet."""
+        """Whether the node starts as part of a new cluster, so that no other node can know it yet."""
         self.app: Node | None = None
         self.started = asyncio.Event()
         self.on_start: Callable[[SimNode], None] = lambda node: None
@@ -78,7 +85,7 @@ class Machine:
         return self._configure(self)
 
     async def main(self, node: SimNode) -> None:
-        """The process of this machine."""
+        """Run the node as this machine's process. If the node fails to start or raises, record why and exit."""
         try:
             await self._serve(node)
         except GoStoreError as error:
@@ -92,7 +99,7 @@ class Machine:
     async def _serve(self, node: SimNode) -> None:
         self.on_start(node)
         app = self.app = Node(self._configure(self), node.env)
-        node.loop.hold(app)  # after a crash the next process takes its place here
+        node.loop.hold(app)  # keep it alive after a crash, when the next process replaces ``self.app``
         await app.start()
         self.life = Life.RUNNING
         self.started.set()
@@ -109,7 +116,7 @@ class Machine:
 
 
 class SimCluster(SimulatedCluster, Testbed):
-    """A simulated cluster of full nodes. :func:`gostore.sim.simulate` creates it."""
+    """A simulated cluster whose nodes run the whole store. :func:`gostore.sim.simulate` creates it."""
 
     faults: SimFaults
     heard = frozenset({"member", "policy_failed", "policy_installed"})
@@ -125,7 +132,8 @@ class SimCluster(SimulatedCluster, Testbed):
         world = options.world()
         runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
         super().__init__(options, world, runner)
-        # A look costs the square of the number of nodes, in real time; so large clusters are looked at less often.
+        # The real time that a poll takes grows with the square of the number of nodes, so poll large clusters less
+        # often.
         self._look_gap_s = min(LOOK_GAP_S * (nodes / NODES_DEFAULT) ** 2, LOOK_GAP_S_MAX)
         self._secret = hashlib.sha256(f"secret of {options.seed}".encode()).hexdigest()[:32]
         self._settings = _merged({"cls": {"expect": nodes}, "rest": {"port": REST_PORT}}, settings or {})
@@ -141,7 +149,7 @@ class SimCluster(SimulatedCluster, Testbed):
     def _of(self, name: str) -> Machine:
         return self._machines[name]
 
-    # the plan
+    # node configuration
 
     def _add_machine(self, name: str, settings: Mapping[str, Any]) -> Machine:
         cluster, secret, common = self.name, self._secret, self._settings
@@ -164,7 +172,7 @@ class SimCluster(SimulatedCluster, Testbed):
             )
 
         machine = Machine(name, settings, configure)
-        configure(machine)  # every mistake in the settings shows before anything runs
+        configure(machine)  # report invalid settings before anything runs
         self._machines[name] = machine
         self.nodes.add(NodeHandle(self, self._runner, name))
         return machine
@@ -175,12 +183,12 @@ class SimCluster(SimulatedCluster, Testbed):
         env = self.sim.client().env
         env.codec = self._codec
         self._record_faults(env, lambda: asyncio.get_running_loop().time())
-        # Not direct: simulated clients ask any node, so that forwarding to a leader is tested.
+        # With direct=False, simulated clients send requests to any node, which tests forwarding to the leader.
         self._connection = Connection(
             env, cluster=self.name, secret=self._secret, host=self.sim.client().address, direct=False
         )
         usable = weakref.WeakMethod(self._answers)
-        self._connection.is_usable = lambda name: bool((found := usable()) and found(name))
+        self._connection.is_usable = lambda name: bool((method := usable()) and method(name))
         await self._connection.open()
         first, *others = self._machines.values()
         self._power_on(first, (), new=True)
@@ -221,10 +229,10 @@ class SimCluster(SimulatedCluster, Testbed):
             if machine.life.alive:
                 machine.life = Life.STOPPED
         self._connection = None
-        # All nodes have ended. Close the world when its current step is over.
+        # All nodes have stopped. Close the simulation when its current step is over.
         self._sim_runner.over = True
 
-    # observing, from outside of the world
+    # observing the nodes from outside the simulation
 
     def _on_start(self, node: SimNode) -> None:
         node.env.codec = self._codec
@@ -232,14 +240,14 @@ class SimCluster(SimulatedCluster, Testbed):
             self._listen(node, categories, rate)
 
     async def _follow(self, name: str) -> None:
-        """A node that starts is listened to from its first event on; see :meth:`_on_start`."""
+        """Do nothing: :meth:`_on_start` already subscribes to a node's events before the node publishes any."""
 
     async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_a_s: float) -> bool:
         self._listen(self.sim.node(name), categories, messages_a_s)
         return True
 
     def watch_client(self) -> None:
-        """Also collect the messages of the testbed's own client, so that the events include the answers it received."""
+        """Collect the message events of the testbed's own client too, including the replies that it receives."""
         self._listen(self.sim.client(), ("message",), -1.0)
 
     def _listen(self, node: SimNode, categories: Sequence[str], messages_a_s: float) -> None:
@@ -252,8 +260,8 @@ class SimCluster(SimulatedCluster, Testbed):
                 if sim.now < next_message_s or not messages_a_s:
                     return
                 next_message_s = sim.now + 1 / messages_a_s
-            if (found := journal()) is not None:
-                found.append(_travelled(event))
+            if (events := journal()) is not None:
+                events.append(_serialized_copy(event))
 
         node.env.events.subscribe(hear, categories)
 
@@ -265,7 +273,7 @@ class SimCluster(SimulatedCluster, Testbed):
             if machine.app is None or machine.life is Life.STARTING:
                 answers[name] = Unavailable(f"{name} is starting")
                 continue
-            answer: dict[str, Any] = _look(machine.app, function)
+            answer: dict[str, Any] = _call_admin(machine.app, function)
             answers[name] = answer
             if function == "status":
                 self._learn(name, answer)
@@ -275,9 +283,9 @@ class SimCluster(SimulatedCluster, Testbed):
         app = self._machines[name].app
         if app is None:
             raise Unavailable(f"{name} has ended")
-        return list(_look(app, "arcs"))
+        return list(_call_admin(app, "arcs"))
 
-    # single nodes
+    # operations on single nodes
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         super()._kill_node(name, power=power)
@@ -312,7 +320,7 @@ class SimCluster(SimulatedCluster, Testbed):
         if self._connection is not None:
             self._connection.ended(name)
 
-    # what a testbed asks
+    # queries of the testbed
 
     def _answers(self, name: str) -> bool:
         machine = self._machines.get(name)
@@ -335,50 +343,54 @@ class SimCluster(SimulatedCluster, Testbed):
             self._copies.stop()
 
     def can_spare(self, name: str) -> bool:
-        """Whether the other nodes hold majorities and a copy of each chunk, so that this node may lose its disk."""
+        """Return whether the node can lose its disk without data loss.
+
+        That is the case if the other nodes hold a majority of every Raft group and a copy of every chunk.
+        """
         apps = {other: machine.app for other, machine in self._machines.items() if machine.app is not None}
         return can_spare(name, apps, self.sim.nodes)
 
-    # standing still
+    # inspecting nodes without advancing the simulation
 
     def states(self) -> dict[str, dict[str, Any]]:
-        """The state of every node at this moment, without sending a message.
+        """Return the current state of every node, by name, without sending a message.
 
-        Works also after the simulation has stopped.
+        This also works after the simulation has stopped.
 
-        For each node: ``life``, ``incarnation`` (number of starts), ``tasks`` (unfinished), ``ready`` (callbacks that
-        wait for its processor), ``clock_offset_s`` (how far its clock is ahead), ``unsynced`` (file -> bytes that a
-        power cut may take) and ``status`` (as reported by its ``admin`` service; None while it is down).
+        Each state has the keys ``life`` (state of the process), ``incarnation`` (number of starts), ``tasks`` (number
+        of unfinished tasks), ``ready`` (callbacks waiting for the CPU), ``clock_offset_s`` (how far the clock is
+        ahead), ``unsynced`` (file -> bytes that a power cut may lose) and ``status`` (as reported by the ``admin``
+        service; None while the node is down).
         """
-        found: dict[str, dict[str, Any]] = {}
+        states: dict[str, dict[str, Any]] = {}
         for name, machine in self._machines.items():
             node = self.sim.nodes.get(name)
             if node is None:
                 continue
             serving = machine.app is not None and machine.life.alive and machine.life is not Life.STARTING
-            found[name] = {
+            states[name] = {
                 "life": str(machine.life),
                 "incarnation": node.incarnation,
                 "tasks": len(node.loop.tasks()),
                 "ready": node.loop.ready,
                 "clock_offset_s": round(node.clock.offset_s(), 6),
                 "unsynced": node.disk.unsynced(),
-                "status": _look(machine.app, "status") if serving and machine.app is not None else None,
+                "status": _call_admin(machine.app, "status") if serving and machine.app is not None else None,
             }
-        return found
+        return states
 
     def running(self) -> dict[str, Node]:
-        """The nodes that run at this moment, as objects, for checks that read their state without a message."""
+        """Return the objects of the running nodes, by name, for checks that read their state directly."""
         return {name: machine.app for name, machine in self._machines.items() if machine.app and machine.life.alive}
 
     # virtual time
 
     async def sleep(self, seconds: float) -> None:
-        """Advance virtual time by some seconds."""
+        """Advance virtual time by ``seconds``."""
         await asyncio.sleep(seconds)
 
     def sleep_sync(self, seconds: float) -> None:
-        """Advance virtual time by some seconds."""
+        """Advance virtual time by ``seconds``, blocking until the simulation has got there."""
         self._runner.run_sync(self.sleep(seconds))
 
     def run(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
@@ -394,8 +406,11 @@ def _merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
     return merged
 
 
-def _look(app: Node, function: str) -> Any:
-    """What the node's own ``admin`` answers, without asking it by message; none of these functions waits."""
+def _call_admin(app: Node, function: str) -> Any:
+    """Call a function of the node's ``admin`` service directly, without a message, and return its result.
+
+    Raises :class:`NotSupported` if the function suspends.
+    """
     coroutine = getattr(app.admin, function)(None)
     try:
         coroutine.send(None)

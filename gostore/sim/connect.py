@@ -1,4 +1,4 @@
-"""Listening and connecting: the handshake of :mod:`gostore.sim.streams`."""
+"""Listening and the connection handshake of simulated TCP. :mod:`gostore.sim.streams` describes the model."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _os_error(number: int, what: str) -> OSError:
 
 
 class _Attempt:
-    """A connection being made."""
+    """The state of one connection attempt: its addresses, its start time and its current retry delay."""
 
     __slots__ = ("future", "given_up", "near", "retry_s", "since", "target")
 
@@ -35,7 +35,7 @@ class _Attempt:
 
 
 class Streams:
-    """Connecting and listening, for all hosts of a network."""
+    """Opens simulated TCP connections and listening sockets for all hosts of a network."""
 
     def __init__(self, net: Network) -> None:
         self._net = net
@@ -54,7 +54,10 @@ class Streams:
         reuse_port: bool | None = None,
         **options: Any,
     ) -> SimServer:
-        """As asyncio's. Raises ``OSError`` when the address is taken, ``NotImplementedError`` for TLS."""
+        """Create a listening server, like asyncio's ``loop.create_server``.
+
+        Raises ``OSError`` if the address is in use, and ``NotImplementedError`` for TLS.
+        """
         _refuse_tls(ssl)
         server = SimServer(loop, protocol_factory, backlog)
         if sock is not None:
@@ -83,7 +86,11 @@ class Streams:
         local_addr: SocketAddress | None = None,
         **options: Any,
     ) -> tuple[SimStream, Any]:
-        """As asyncio's. Raises ``OSError``: refused, timed out, no such host; ``NotImplementedError`` for TLS."""
+        """Open a connection and return its transport and protocol, like asyncio's ``loop.create_connection``.
+
+        Raises ``OSError`` if the connection is refused or times out or the host is unknown, and ``NotImplementedError``
+        for TLS.
+        """
         _refuse_tls(ssl)
         if sock is None:
             stream = await self.connect(loop, host, int(port), local_addr)
@@ -98,13 +105,13 @@ class Streams:
         return stream, protocol
 
     async def sock_connect(self, loop: SimLoop, sock: SimSocket, address: SocketAddress) -> None:
-        """Connect a socket that the caller has made."""
+        """Connect a socket that the caller has created, like asyncio's ``loop.sock_connect``."""
         stream = await self.connect(loop, address[0], int(address[1]), sock.name)
         sock.stream = stream
         sock.name, sock.peer = stream.get_extra_info("sockname"), stream.get_extra_info("peername")
 
     async def connect(self, loop: SimLoop, host: Any, port: int, local: SocketAddress | None) -> SimStream:
-        """A connection without a protocol yet."""
+        """Perform the handshake and return the client's end of the connection, with no protocol attached yet."""
         source = loop.host
         address = self._net.resolve(source, host or LOOPBACK)
         own = LOOPBACK if address.startswith("127.") else source.address
@@ -138,7 +145,7 @@ class Streams:
             self._retry(loop, attempt)
 
     def _retry(self, loop: SimLoop, attempt: _Attempt) -> None:
-        """There was no answer."""
+        """Schedule a retransmission of an unanswered SYN, with exponential backoff."""
         self._net.scheduler.after(attempt.retry_s, self._send_syn, (loop, attempt))
         attempt.retry_s *= 2
 
@@ -154,7 +161,7 @@ class Streams:
                 self._retry(loop, attempt)
                 return
             back_s = net.draw_s(back, host, source)
-        # A loopback address of the target is not reachable from outside, which find() has seen to.
+        # Network.find has already ensured that a loopback address is reached only from its own host.
         server = host.sockets.get((socket.SOCK_STREAM, attempt.target[0], attempt.target[1]))
         net.scheduler.trace.message(net.scheduler.now, b"C", source.index, host.index, b"")
         if server is None or not server.is_serving():
@@ -204,4 +211,4 @@ def _set_outcome(attempt: _Attempt, stream: SimStream | None, error: OSError | N
 
 def _refuse_tls(ssl: Any) -> None:
     if ssl:
-        raise NotImplementedError("TLS draws on the operating system's entropy; the simulated network has none")
+        raise NotImplementedError("TLS is not simulated, because it needs the operating system's entropy; omit ssl")

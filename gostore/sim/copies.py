@@ -1,8 +1,9 @@
-"""A copy of a whole cluster, running beside the original in the same network.
+"""The fault in which a copy of a whole cluster runs on the same network as the original.
 
-All data directories are copied at one moment, to other machines, and started there. A copy knows the names and the
-addresses of the original's nodes, and calls them. What keeps the two apart is the copy's own secret, which the launcher
-gives it (``gostore.launch.copies``); here it is made of the original's.
+All data directories are copied to new machines at the same instant, and nodes are started on them. The copied nodes
+know the names and addresses of the original nodes and try to contact them. Only the copy's different secret keeps the
+two clusters apart. For real clusters, :mod:`gostore.launch.copies` assigns that secret; here it is derived from the
+original secret.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def secret_of_copy(secret: str) -> str:
 
 
 class Copies:
-    """The copies of one cluster; at most one runs at a time."""
+    """Starts and stops copies of one simulated cluster. At most one copy runs at a time."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -34,7 +35,7 @@ class Copies:
         self._made = 0
 
     def start(self, machines: Mapping[str, Machine], port: int) -> None:
-        """Copy what is on the disks now, and start all nodes on it."""
+        """Stop the previous copy, copy the current disk of every node to a new machine, and start a node on each."""
         self.stop()
         self._made += 1
         names = {name: f"{name}-copy-{self._made}" for name in machines if name in self._world.nodes}
@@ -52,9 +53,9 @@ class Copies:
 
 
 async def _serve(host: SimNode, machine: Machine, join: tuple[str, ...]) -> None:
-    """The process of a copied node. It need not work, as only the original is checked."""
-    known = machine.configuration
-    config = dataclasses.replace(known, secret=secret_of_copy(known.secret), host=host.address, join=join)
+    """Run a copied node. It is allowed to fail at startup, because only the original cluster is checked."""
+    original = machine.configuration
+    config = dataclasses.replace(original, secret=secret_of_copy(original.secret), host=host.address, join=join)
     env = Env(
         machine.name,
         host.clock,

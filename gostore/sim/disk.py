@@ -1,27 +1,29 @@
-"""A disk in memory that keeps what was written and what is on the medium apart.
+"""A simulated disk that separates the page cache from stable storage, so that power cuts can lose unsynced writes.
 
 Theory of operation
 ===================
 
-A write reaches the page cache at once and the medium at the next sync; a name that is created, renamed or removed
-reaches it at the next sync of its directory. Both worlds read the page cache. So each file has two contents, ``cached``
-and ``durable``, and the row of writes that lead from one to the other; each directory has two lists of entries and the
-row of changes that lead from one to the other. A sync takes its time (``sync_s``), one after the other as on a disk
-with one queue, and carries what had been written when it was called.
+A write reaches the page cache immediately, and stable storage at the next sync. Creating, renaming or removing a file
+reaches stable storage at the next sync of its directory. As on a real disk, reads see the page cache. Each file
+therefore has two contents, ``cached`` and ``durable``, and the list of pending writes that leads from the second to the
+first. Likewise, each directory has two sets of entries and a list of pending changes. A sync takes time (``sync_s``).
+Syncs run one after the other, as on a disk with a single queue, and each persists the writes that were made before it
+was called.
 
-*Power cut*: the page cache is gone. For each file, the writes not synced are cut at sector borders, and the random
-numbers decide for each piece whether it is on the medium, not there, or there in part: all of it, nothing, a prefix, or
-any mixture, since pages reach the medium in no promised order. A piece that is missing before one that is there reads
-as zeros or as old garbage. For each directory a prefix of the changes not synced survives (a journal keeps their order;
-different directories are independent, which is more than today's file systems do, and all that POSIX promises).
+*Power cut*: the page cache is lost. The unsynced writes of each file are split at sector boundaries, and the RNG
+decides which fragments survive: all, none, a prefix, or any mixture of whole, missing and torn fragments, because pages
+reach stable storage in no guaranteed order. A missing fragment before a surviving one reads as zeros or as garbage. In
+each directory, a prefix of the unsynced changes survives, as with a journaling file system. Different directories are
+independent, which is a weaker guarantee than current file systems give, but all that POSIX requires.
 
-*Process end* (``close``, ``process_died``): the page cache stays, and what was not synced may still be lost by a later
-power cut.
+*Process exit* (``close``, ``process_died``): the page cache is kept, and a later power cut may still lose unsynced
+data.
 
-*Failed sync*: the writes it was to carry are forgotten: still in the page cache, never on the medium, and the next sync
-reports success without them, as Linux does (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020).
+*Failed sync*: the writes that the sync should have persisted stay in the page cache but never reach stable storage, and
+the next sync reports success without them. Linux behaves this way (Rebello et al., "Can Applications Recover from fsync
+Failures?", ATC 2020).
 
-Files opened before a power cut or the end of the process raise ``OSError`` afterwards.
+Files that were opened before a power cut or a process exit raise ``OSError`` afterwards.
 """
 
 from __future__ import annotations
@@ -34,16 +36,17 @@ from typing import Final, Generic, TypeVar
 
 from gostore.core.ports import Rng
 
-# What a disk writes atomically.
+# The sector size: the unit that a disk writes atomically.
 SECTOR_SIZE_BYTES: Final = 512
 
 _Change = TypeVar("_Change")
 
 
 class _Pending(Generic[_Change]):
-    """What was changed and is not on the medium, in order.
+    """The ordered list of changes to one file or directory that have not reached stable storage yet.
 
-    Changes are numbered, so that a sync carries those up to its call, whatever other syncs do meanwhile.
+    Changes are numbered, so that a sync persists exactly those made before its call, even if other syncs run
+    concurrently.
     """
 
     __slots__ = ("changes", "number")
@@ -51,25 +54,25 @@ class _Pending(Generic[_Change]):
     def __init__(self) -> None:
         self.changes: list[_Change] = []
         self.number = 0
-        """Of the next change."""
+        """The sequence number that the next change will get."""
 
     def add(self, change: _Change) -> None:
         self.changes.append(change)
         self.number += 1
 
     def take(self, number: int) -> list[_Change]:
-        """The changes below a number; they are no longer pending."""
+        """Remove and return the pending changes whose sequence numbers are below ``number``."""
         count = max(0, number - self.number + len(self.changes))
         taken, self.changes = self.changes[:count], self.changes[count:]
         return taken
 
 
-# A write of bytes at an offset, or a truncation to a size.
+# A write, (offset, bytes), or a truncation, (size, None).
 _Write = tuple[int, bytes | None]
 
 
 class _Inode:
-    """The content of a file. It exists as long as a directory or an open handle refers to it."""
+    """The cached and durable content of a file. It exists as long as a directory or an open handle refers to it."""
 
     __slots__ = ("cached", "durable", "pending")
 
@@ -89,7 +92,8 @@ class _Inode:
         self.pending.add((size, None))
 
 
-# Name -> what it stands for from now on; a rename inside of a directory is one change, hence atomic.
+# A directory change: name -> new entry, or None for a removal. A rename within one directory is a single change, and
+# therefore atomic.
 _Names = dict[str, "_Inode | _Directory | None"]
 
 
@@ -110,7 +114,7 @@ _Node = _Inode | _Directory
 
 
 class SimFile:
-    """A file of a :class:`SimDisk`, opened by one life of its node."""
+    """An open file of a :class:`SimDisk`. The handle becomes invalid when the process that opened it ends."""
 
     def __init__(self, disk: SimDisk, name: str, inode: _Inode) -> None:
         self.name = name
@@ -168,19 +172,20 @@ class SimFile:
 
 
 class SimDisk:
-    """The disk of one simulated machine; see the top of this file. It outlives the processes that use it.
+    """The disk of one simulated machine, which outlives its processes. :mod:`gostore.sim.disk` describes the model.
 
-    ``rng`` decides what a power cut leaves, and nothing else.
+    ``rng`` only decides which data survives a power cut.
 
-    Faults are attributes, which may change at any time:
+    Some faults are injected through attributes, which may change at any time:
 
-    - ``sync_s``: called for the seconds that the next sync takes; ``None``: no time, but a turn of the loop.
+    - ``sync_s``: a function that returns the duration of the next sync, in seconds. With ``None``, a sync only yields
+      to the event loop once.
     - ``failing``: syncs raise ``EIO``.
-    - ``free_bytes``: how much still fits, ``None`` for no limit; a write that does not fit puts what fits and raises
+    - ``free_bytes``: the free space, or ``None`` for no limit. A write that does not fit is stored in part and raises
       ``ENOSPC``.
 
-    and methods: :meth:`stall`, :meth:`resume`, :meth:`corrupt`, :meth:`power_cut`, :meth:`lose`.
-    ``coverage`` counts what happened.
+    The other faults are methods: :meth:`stall`, :meth:`resume`, :meth:`corrupt`, :meth:`power_cut` and :meth:`lose`.
+    ``coverage`` counts syncs, faults and their outcomes.
     """
 
     def __init__(self, rng: Rng, *, sync_s: Callable[[], float] | None = None, free_bytes: int | None = None) -> None:
@@ -209,7 +214,7 @@ class SimDisk:
         self._busy_until = 0.0
         self._stalled: list[asyncio.Future[None]] | None = None
 
-    # the port
+    # the Disk interface
 
     def open(self, name: str, *, create: bool = False) -> SimFile:
         directory, last = self._parent(name)
@@ -292,12 +297,12 @@ class SimDisk:
     # faults
 
     def process_died(self) -> None:
-        """Files that are open raise from now on; what was written stays in the page cache."""
+        """Invalidate all open files, so that using them raises ``OSError``. Written data stays in the page cache."""
         self.life += 1
         self._busy_until = 0.0
 
     def stall(self) -> None:
-        """No sync returns until :meth:`resume`."""
+        """Block all syncs until :meth:`resume` is called."""
         if self._stalled is None:
             self._stalled = []
 
@@ -308,7 +313,10 @@ class SimDisk:
                 future.set_result(None)
 
     def corrupt(self, name: str, offset: int, bit: int = 0) -> None:
-        """Flip a bit of a file, in the page cache and on the medium. Raises ``ValueError`` outside of the file."""
+        """Flip one bit of a file, both in the page cache and on stable storage.
+
+        Raises ``ValueError`` if the position is outside the file.
+        """
         inode = self._inode(name)
         if not 0 <= offset < len(inode.cached) or not 0 <= bit < 8:
             raise ValueError(f"{name} has {len(inode.cached)} bytes of 8 bits: there is no bit {bit} at {offset}")
@@ -316,33 +324,34 @@ class SimDisk:
         if offset < len(inode.durable):
             inode.durable[offset] ^= 1 << bit
         if inode.pending.changes:
-            # It goes to the medium with what was written and not synced.
+            # An unsynced write may cover this byte. Queue the flipped byte after it, so that a sync cannot undo the
+            # flip.
             inode.pending.add((offset, bytes(inode.cached[offset : offset + 1])))
         self.coverage["corrupted"] += 1
 
     def power_cut(self) -> None:
-        """Lose the page cache; the random numbers decide what of it had reached the medium."""
+        """Simulate a power cut: drop the page cache, and let the RNG decide which unsynced data survives."""
         self.process_died()
         self.coverage["power_cuts"] += 1
         self._cut_directory(self._root)
 
     def lose(self) -> None:
-        """Everything is gone; the machine has an empty disk now."""
+        """Erase all files, as if the disk had been replaced by an empty one."""
         self.process_died()
         self._root = _Directory()
 
     def copy(self, other: SimDisk) -> None:
-        """Become a copy of the other disk, with everything synced."""
+        """Replace the content of this disk with a fully synced copy of ``other``."""
         self.process_died()
         self._root = _copy(other._root)
 
     def unsynced(self) -> dict[str, int]:
-        """File -> bytes written that are not on the medium; files of which all is there are left out."""
+        """Return the number of written but unsynced bytes of each file. Files without such bytes are omitted."""
         sizes = {name: sum(len(data or b"") for _, data in self._inode(name).pending.changes) for name in self.files()}
         return {name: size for name, size in sizes.items() if size}
 
     def safe_bytes(self, name: str) -> bytes | None:
-        """What a power cut leaves of a file, if the medium has all of it; else None."""
+        """Return the content of a file if its directory entry and all its writes are synced; otherwise return None."""
         directory, last = self._parent(name)
         inode = directory.durable.get(last)
         if not isinstance(inode, _Inode) or inode is not directory.cached.get(last) or inode.pending.changes:
@@ -350,8 +359,8 @@ class SimDisk:
         return bytes(inode.durable)
 
     def files(self) -> list[str]:
-        """The names of all files there are, sorted."""
-        found: list[str] = []
+        """Return the sorted paths of all files on the disk."""
+        paths: list[str] = []
         todo: list[tuple[str, _Directory]] = [("", self._root)]
         while todo:
             prefix, directory = todo.pop()
@@ -359,10 +368,10 @@ class SimDisk:
                 if isinstance(node, _Directory):
                     todo.append((f"{prefix}{name}/", node))
                 else:
-                    found.append(prefix + name)
-        return sorted(found)
+                    paths.append(prefix + name)
+        return sorted(paths)
 
-    # for the files
+    # used by SimFile
 
     def append(self, inode: _Inode, name: str, data: bytes) -> int:
         if self.free_bytes is not None:
@@ -379,7 +388,10 @@ class SimDisk:
             self.free_bytes += size
 
     async def wait_for_medium(self, name: str, *, directory: bool = False) -> bool:
-        """Wait for the turn of this sync; true if it fails. Raises ``OSError`` after the node's end."""
+        """Wait until the disk has completed this sync and those queued before it. Return True if the sync failed.
+
+        Raises ``OSError`` if the node's process ends meanwhile.
+        """
         loop, life = asyncio.get_running_loop(), self.life
         begin = max(loop.time(), self._busy_until)
         self._busy_until = begin + (self.sync_s() if self.sync_s is not None else 0.0)
@@ -393,7 +405,7 @@ class SimDisk:
         self.coverage["failed_syncs" if self.failing else "directory_syncs" if directory else "syncs"] += 1
         return self.failing
 
-    # the power cut
+    # power cuts
 
     def _cut_directory(self, directory: _Directory) -> None:
         changes = directory.pending.take(directory.pending.number)
@@ -413,30 +425,30 @@ class SimDisk:
         changes = inode.pending.take(inode.pending.number)
         if changes:
             rng = self._rng
-            # All, nothing, and a prefix are what happens most; a mixture is what breaks a careless log.
+            # All, nothing and a prefix are the common outcomes; a mixture exposes bugs in a log's recovery.
             survives = (_everything, _nothing, _Prefix(changes, rng), _Mixture(rng))[rng.randrange(4)]
             for offset, data in changes:
                 if data is None:
                     if survives(offset, 1) > 0:
                         _apply(inode.durable, (offset, None))
                     continue
-                for at, piece in _sectors(offset, data):
-                    self._cut_piece(inode, at, piece, survives(at, len(piece)))
+                for at, fragment in _sectors(offset, data):
+                    self._cut_fragment(inode, at, fragment, survives(at, len(fragment)))
         inode.cached = bytearray(inode.durable)
 
-    def _cut_piece(self, inode: _Inode, at: int, piece: bytes, kept: int) -> None:
-        self.coverage["dropped" if kept == 0 else "kept" if kept == len(piece) else "torn"] += 1
+    def _cut_fragment(self, inode: _Inode, at: int, fragment: bytes, kept: int) -> None:
+        self.coverage["dropped" if kept == 0 else "kept" if kept == len(fragment) else "torn"] += 1
         if kept == 0:
             return
         if (hole := at - len(inode.durable)) > 0:
             inode.durable += self._hole(hole)
-        _apply(inode.durable, (at, piece[:kept]))
+        _apply(inode.durable, (at, fragment[:kept]))
 
     def _hole(self, size: int) -> bytes:
-        """What is read where nothing was written: zeros, or what some other file left there."""
+        """Return ``size`` bytes for a gap that a lost write leaves in a file: zeros, or random garbage."""
         return bytes(size) if self._rng.random() < 0.5 else self._rng.getrandbits(8 * size).to_bytes(size, "little")
 
-    # names
+    # path lookup
 
     def _find(self, name: str) -> _Node | None:
         node: _Node = self._root
@@ -464,15 +476,15 @@ class SimDisk:
 
 
 def _copy(directory: _Directory) -> _Directory:
-    made = _Directory()
+    clone = _Directory()
     for name, node in directory.cached.items():
         if isinstance(node, _Directory):
-            made.cached[name] = _copy(node)
+            clone.cached[name] = _copy(node)
         else:
-            file = made.cached[name] = _Inode()
+            file = clone.cached[name] = _Inode()
             file.cached, file.durable = bytearray(node.cached), bytearray(node.cached)
-    made.durable = dict(made.cached)
-    return made
+    clone.durable = dict(clone.cached)
+    return clone
 
 
 def _parts(name: str) -> list[str]:
@@ -487,7 +499,7 @@ def _apply(content: bytearray, change: _Write) -> None:
     if data is None:
         del content[offset:]
         data, offset = bytes(offset - len(content)), len(content)
-    # After a lost truncation a write may land beyond the end, or inside of what should be gone.
+    # If a truncation was lost, a later write may start beyond the end of the file, or inside data that should be gone.
     content.extend(bytes(max(0, offset - len(content))))
     content[offset : offset + len(data)] = data
 
@@ -501,13 +513,13 @@ def _apply_names(entries: dict[str, _Node], change: _Names) -> None:
 
 
 def _sectors(offset: int, data: bytes) -> list[tuple[int, bytes]]:
-    """A write cut at sector borders."""
+    """Split a write at sector boundaries and return the fragments as (offset, bytes)."""
     first = SECTOR_SIZE_BYTES - offset % SECTOR_SIZE_BYTES
     cuts = [0, *range(first, len(data), SECTOR_SIZE_BYTES), len(data)]
     return [(offset + a, data[a:b]) for a, b in itertools.pairwise(cuts) if a < b]
 
 
-# How many bytes of a piece (offset, size) are on the medium.
+# Survival rules for a power cut. Given the offset and size of a fragment, each returns how many of its bytes survive.
 
 
 def _everything(_: int, size: int) -> int:
@@ -519,19 +531,19 @@ def _nothing(_: int, size: int) -> int:
 
 
 class _Prefix:
-    """What lies before one place in the file."""
+    """The survival rule that keeps the unsynced bytes before a random offset in the file and loses the rest."""
 
     def __init__(self, changes: list[_Write], rng: Rng) -> None:
         begin = min(offset for offset, _ in changes)
         end = max(offset + len(data or b"") for offset, data in changes)
-        self._place = rng.randrange(begin, end + 1)
+        self._cutoff = rng.randrange(begin, end + 1)
 
     def __call__(self, offset: int, size: int) -> int:
-        return max(0, min(size, self._place - offset))
+        return max(0, min(size, self._cutoff - offset))
 
 
 class _Mixture:
-    """Each piece for itself."""
+    """The survival rule that independently loses, keeps or tears each unsynced fragment."""
 
     def __init__(self, rng: Rng) -> None:
         self._rng = rng

@@ -1,9 +1,9 @@
-"""Which disk a simulated cluster can lose and still keep all its promises.
+"""Decide whether a node of a simulated cluster can lose its disk without violating the store's durability guarantees.
 
-An acknowledged write is on the disks of a majority of its group. A chunk of a file is on the disks of its replicas,
-and one intact copy is enough. So a run that is judged may take any disk, as long as a majority of each group keeps
-theirs and no chunk is intact on that disk alone. That cannot be read off a schedule: it depends on who is in which
-group by then, and on whether what was on the disks lost before was copied again.
+An acknowledged write is on the disks of a majority of its Raft group. A file chunk is on the disks of its replicas, and
+one intact copy is enough. A checked run may therefore destroy any disk, as long as a majority of each group keeps its
+disks and that disk does not hold the only intact copy of a chunk. The fault schedule alone cannot show this: it depends
+on the current members of each group, and on whether the data of previously lost disks has been replicated again.
 """
 
 from __future__ import annotations
@@ -24,29 +24,30 @@ if TYPE_CHECKING:
 
 
 def can_spare(name: str, apps: Mapping[str, Node], nodes: Mapping[str, SimNode]) -> bool:
-    """Whether a majority of every group, and an intact copy of every chunk, remains when ``name`` loses its disk.
+    """Return whether a majority of every Raft group, and an intact copy of every chunk, survive the loss of a disk.
 
-    ``apps``: the latest process of each node, running or not; ``nodes``: their machines.
+    ``name`` is the node that would lose its disk. ``apps`` holds the latest process of each node, running or not, and
+    ``nodes`` holds their machines.
     """
     others = (intact_chunks(nodes[other].disk) for other in apps if other != name)
     if not intact_chunks(nodes[name].disk) <= set().union(*others):
         return False
-    kept = [replica_of(other, mark_of_disk(nodes[other].env)) for other in apps if other != name]
+    survivors = [replica_of(other, mark_of_disk(nodes[other].env)) for other in apps if other != name]
     groups: dict[int, list[Group]] = {}
     for app in apps.values():
         for number, group in app.groups.opened.items():
             groups.setdefault(number, []).append(group)
-    return all(_decides(made, kept) for members in groups.values() for made in _in_force(members))
+    return all(_has_quorum(config, survivors) for members in groups.values() for config in _in_force(members))
 
 
 def intact_chunks(disk: SimDisk) -> set[str]:
-    """The chunks whose right bytes are on the medium."""
+    """Return the keys of the chunks that are fully synced on ``disk`` and match their SHA-256 hash."""
     files = {key: f"blobs/{fan}/{key}" for fan in disk.listdir("blobs") for key in disk.listdir(f"blobs/{fan}")}
     return {key for key, file in files.items() if hashlib.sha256(disk.safe_bytes(file) or b"").hexdigest() == key}
 
 
 def _in_force(members: list[Group]) -> Iterator[Configuration]:
-    """The latest that is committed, and all that may be."""
+    """Yield the latest committed configuration of a Raft group, and every later one that may still be committed."""
     cores = [group.raft for group in members if group.raft is not None]
     if not cores:
         return
@@ -57,5 +58,5 @@ def _in_force(members: list[Group]) -> Iterator[Configuration]:
             yield core.configuration
 
 
-def _decides(made: Configuration, kept: Collection[str]) -> bool:
-    return not made.voters or made.won(dict.fromkeys(kept, True))
+def _has_quorum(config: Configuration, survivors: Collection[str]) -> bool:
+    return not config.voters or config.won(dict.fromkeys(survivors, True))

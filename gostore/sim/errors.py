@@ -1,4 +1,4 @@
-"""What can go wrong with a simulation itself, as opposed to inside it."""
+"""Errors of the simulator itself, as opposed to errors of the simulated nodes."""
 
 from __future__ import annotations
 
@@ -8,36 +8,35 @@ from typing import Final
 from gostore.core.errors import BadRequest, Explained, GoStoreError, PolicyError, Timeout
 
 LOCATED: Final = (BadRequest, PolicyError, Timeout)
-"""Errors that the caller can correct, and time-outs. Their messages name the run and the virtual time."""
+"""The error types whose messages get the seed and the virtual time: timeouts, and errors the caller can correct."""
 
 
 SEED_AND_TIME: Final = re.compile(r" \[seed [^]]+, virtual time [^]]+\]")
-"""What :func:`where` returns."""
+"""Matches the seed-and-time suffix that :func:`where` returns."""
 
 
 def where(seed: int | str, time_s: float, node: str | None = None) -> str:
-    """The end of a message: which run, and when in it."""
+    """Return the suffix for an error message that names the seed, the virtual time and, if given, the node."""
     return f" [seed {seed!r}, virtual time {time_s:.6f} s" + (f", node {node}]" if node else "]")
 
 
 def locate(error: GoStoreError, seed: int | str, time_s: float) -> None:
-    """Add the seed and the virtual time to an error for the caller: to its message and to ``details``."""
+    """Add the seed and the virtual time to the message and ``details`` of an error of a :data:`LOCATED` type, once."""
     if isinstance(error, LOCATED) and "seed" not in error.details:
-        first, newline, rest = error.message.partition("\n")  # below it: a line of code, the end of a log
+        first, newline, rest = error.message.partition("\n")  # later lines quote code or the end of a log
         error.message = f"{first}{where(seed, time_s, error.details.get('node'))}{newline}{rest}"
         error.args = (error.message,)
         error.details |= {"seed": seed, "time_s": time_s}
 
 
 class BrokenInvariant(Explained, AssertionError):
-    """An invariant of ``cluster.always`` does not hold."""
+    """An invariant that was registered with ``cluster.always`` is violated."""
 
 
 class SimulationError(Explained, RuntimeError):
-    """A run cannot go on or did not end; the message names seed and virtual time, and the node where there is one.
+    """A simulation cannot continue or did not finish. The message names the seed, the virtual time and any node.
 
-    ``seed``, ``time_s`` (virtual seconds) and ``node`` are attributes, so that a harness can build its replay from
-    them.
+    ``seed``, ``time_s`` (virtual seconds) and ``node`` are also attributes, so that a test harness can replay the run.
     """
 
     def __init__(self, message: str, *, seed: int | str, time_s: float, node: str | None = None) -> None:
@@ -48,15 +47,16 @@ class SimulationError(Explained, RuntimeError):
 
 
 class DeterminismError(SimulationError):
-    """Code inside the world touched real time, a thread, a real socket or unseeded randomness.
+    """Simulated code used something nondeterministic: real time, a thread, a real socket or unseeded randomness.
 
-    The message carries the stack of the call. It is raised at the call and, should that be swallowed, again by the run.
+    The message includes the stack of the call. The error is raised at the call, and again by the run in case the caller
+    swallows it.
     """
 
 
 class LimitError(SimulationError):
-    """The run reached its limit of virtual time or callbacks while it was still waiting."""
+    """A run reached its limit of virtual time or callbacks, or ran out of work, before the awaited condition held."""
 
 
 class Stopped(SimulationError):
-    """The run has reached the event at which it should stop. The stopped world can be inspected."""
+    """A run has reached its breakpoint, the callback before which it was told to stop. It can now be inspected."""

@@ -1,4 +1,4 @@
-"""Faults of the simulated world: all words of the vocabulary, performed by the world itself."""
+"""Fault injection for simulated clusters, which applies each fault to the simulated network, machines and disks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class SimFaults(Faults):
-    """See :class:`~gostore.faults.Faults`."""
+    """The fault injector of a simulated cluster. :class:`~gostore.faults.Faults` documents the faults."""
 
     def __init__(self, cluster: SimCluster) -> None:
         super().__init__(cluster._sim_runner, lambda: list(cluster.nodes), cluster._publish_fault)
@@ -30,14 +30,14 @@ class SimFaults(Faults):
 
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
         links = self._cluster.sim.net.links
-        made: dict[LinkFault, SimLink] = {}  # most links suffer the same
+        link_by_fault: dict[LinkFault, SimLink] = {}  # links with the same fault share one object
         for (source, target), effect in changed.items():
             if effect == NO_FAULT:
                 links.clear(source, target)
                 continue
-            if effect not in made:
-                made[effect] = links.default.under(effect)
-            links.put(source, target, made[effect])
+            if effect not in link_by_fault:
+                link_by_fault[effect] = links.default.under(effect)
+            links.put(source, target, link_by_fault[effect])
 
     async def _kill(self, name: str) -> None:
         self._cluster._kill_node(name)
@@ -94,10 +94,10 @@ class SimFaults(Faults):
 
 
 class ProtocolFaults(SimFaults):
-    """Faults of a cluster that runs a protocol class of the user."""
+    """The fault injector of a simulated cluster that runs a user-defined protocol class."""
 
     plain_messages = True
-    _copy_disks = None  # type: ignore[assignment]  # says that this world lacks the fault
+    _copy_disks = None  # type: ignore[assignment]  # marks the fault as unsupported
 
     def _why_not(self, kind: str) -> str:
         return "only a simulated cluster of the whole store can do that, one without `protocol`"

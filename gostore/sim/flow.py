@@ -1,4 +1,7 @@
-"""One direction of a TCP-like connection: see :mod:`gostore.sim.streams` for the theory of operation."""
+"""Retransmission and flow control for one direction of a simulated TCP connection.
+
+:mod:`gostore.sim.streams` describes the model.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +17,19 @@ if TYPE_CHECKING:
     from gostore.sim.streams import SimStream
 
 Segment = tuple[int, bytes, bool]
-"""(number, bytes, is FIN)."""
+"""A TCP segment: (sequence number, payload, FIN flag)."""
 
-# After this many later segments have arrived, a segment counts as lost, before its timer expires (RFC 5681, 3.2).
+# Fast retransmit (RFC 5681, 3.2): once this many later segments have got through, a missing segment counts as lost even
+# though its timer has not expired.
 OVERTAKEN_MAX = 3
 
 USER_TIMEOUT: Final = getattr(socket, "TCP_USER_TIMEOUT", 18)
-"""The option with which a program says, in milliseconds, how long its bytes may wait (RFC 5482, and ``man 7 tcp``)."""
+"""The socket option that limits how long sent data may stay unacknowledged, in milliseconds (RFC 5482, ``man 7 tcp``).
+"""
 
 
 class Flow:
-    """One direction of a connection: from the kernel of ``source`` to the kernel of ``target``."""
+    """One direction of a simulated TCP connection. It delivers segments from ``source`` to ``target`` in order."""
 
     __slots__ = (
         "_backoff_s",
@@ -52,31 +57,31 @@ class Flow:
         self.source = source
         self.target = target
         self.sent_bytes = 0
-        self.read_bytes = 0  # as far as the sender knows
+        self.read_bytes = 0  # bytes that the receiver has read, as far as the sender knows
         self.stalled: list[Segment] = []
         self.dead = False
         self._number = 0
-        self._expected = 0  # the number that the receiver is waiting for
-        self._early: dict[int, Segment] = {}  # what it has got beyond that
+        self._expected = 0  # the sequence number that the receiver expects next
+        self._early: dict[int, Segment] = {}  # segments received out of order
         self._last_arrival = 0.0
         self._overtaken = 0  # segments that got through while an earlier one is missing
         self._retrying = False
-        self._timer = 0  # a retransmission timer with another number is void
+        self._timer = 0  # number of the current retransmission timer; older timers are ignored
         self._silent_since = 0.0
         self._backoff_s = 0.0
-        self._full_since = math.inf  # the sender waits for room in the window
-        self._watched = False  # a check is scheduled for the end of its time-out
+        self._full_since = math.inf  # since when the sender has been blocked by a full window
+        self._watched = False  # whether a check for the user timeout is scheduled
 
     @property
     def local(self) -> bool:
         return self.source.host is self.target.host
 
     def room(self) -> int:
-        """Bytes that the window has room for."""
+        """Return the free space in the send window, in bytes."""
         return self.net.config.window_bytes - (self.sent_bytes - self.read_bytes)
 
     def send(self, data: bytes, fin: bool = False) -> None:
-        """Send a segment. It is delivered in order, even if it is lost and sent again."""
+        """Send a segment. It is delivered in order, even if it is lost and retransmitted."""
         if self.dead:
             return
         self.sent_bytes += len(data)
@@ -91,7 +96,7 @@ class Flow:
                 self._set_timer(2 * self.net.draw_s(link, self.source.host, self.target.host))
 
     def _passes(self, reverse: bool = False) -> bool:
-        """Whether the link lets anything through (in the direction of acknowledgements when ``reverse``)."""
+        """Return whether the link is not cut and its far end has power. ``reverse`` checks the ACK direction."""
         source, target = self.source.host, self.target.host
         if source is target:
             return True
@@ -100,7 +105,7 @@ class Flow:
         return not target.down and not self.net.links.get(source.name, target.name).cut
 
     def _depart(self, segment: Segment) -> bool:
-        """Schedule the arrival; false when the segment is lost."""
+        """Put a segment on the network and schedule its arrival. Return False if the segment is lost."""
         scheduler, host = self.net.scheduler, self.source.host
         size = len(segment[1])
         if self.local:
@@ -122,7 +127,7 @@ class Flow:
             return
         if self.target.gone and segment[1]:
             self.target.outgoing.reset()  # the receiving process has ended
-            self._stall(segment)  # until the reset has arrived
+            self._stall(segment)  # keep retransmitting until the reset arrives
             return
         if not self._passes(reverse=True):
             self._retry_later()  # the acknowledgement is lost
@@ -154,7 +159,7 @@ class Flow:
             self._set_timer(self._backoff_s)
 
     def _user_timeout_s(self) -> float:
-        """What the sender's program has set; 0: nothing."""
+        """Return the sending socket's ``TCP_USER_TIMEOUT`` in seconds, or 0 if the option is not set."""
         return float(self.source.get_extra_info("socket").getsockopt(socket.IPPROTO_TCP, USER_TIMEOUT)) / 1000
 
     def _gives_up_at(self) -> float:
@@ -167,7 +172,7 @@ class Flow:
         scheduler.at(min(scheduler.now + delay_s, self._gives_up_at()), self._retry, self._timer)
 
     def _retry(self, timer: int) -> None:
-        """The retransmission timer: send again what was lost, give up after too long a silence."""
+        """Handle the retransmission timer: resend lost segments, or break the connection if it has timed out."""
         if self.dead or timer != self._timer:
             return
         config, now = self.net.config, self.net.scheduler.now
@@ -178,7 +183,7 @@ class Flow:
                 self._retrying = False
                 self._acknowledge()
                 return
-            if len(self.stalled) < before:  # what got through is acknowledged
+            if len(self.stalled) < before:  # some segments got through, and their ACKs restart the timeout
                 self._silent_since = now
                 self._backoff_s = config.retransmit_s / 2
         if now >= self._gives_up_at():
@@ -191,10 +196,10 @@ class Flow:
         self.dead = True
         self.source.broken(TimeoutError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT)))
 
-    # -- the window
+    # -- flow control
 
     def wait_for_room(self) -> None:
-        """The sender has more than the window takes. It waits for as long as its program allows."""
+        """Record that the sender is blocked by a full window, and start its ``TCP_USER_TIMEOUT`` if it has one."""
         if self._full_since == math.inf:
             self._full_since = self.net.scheduler.now
             if not self._watched:
@@ -211,7 +216,7 @@ class Flow:
                 self.net.scheduler.at(until_s, self._watch)
 
     def read(self) -> None:
-        """The receiver has read; tell the sender if it waits for room and can be told."""
+        """Acknowledge the bytes that the receiver has read, which reopens the window. If the link is down, retry."""
         if self._passes(reverse=True):
             self._acknowledge()
         else:
@@ -234,14 +239,14 @@ class Flow:
     # -- reset
 
     def reset(self) -> None:
-        """Send RST to ``target``. A reset that is lost is not repeated."""
+        """Send RST to ``target``. A lost reset is not retransmitted."""
         self.dead = True
         scheduler, host = self.net.scheduler, self.source.host
         if self.local:
             scheduler.after(self.net.config.loopback_latency_s, self._reset_arrives)
         elif self._passes():
             link = self.net.links.get(host.name, self.target.host.name)
-            # Not before the bytes that are under way, so that what was sent before an abort can still be read.
+            # The reset must not overtake bytes in flight, so that data sent before an abort can still be read.
             when = max(scheduler.now + self.net.draw_s(link, host, self.target.host), self._last_arrival)
             scheduler.at(when, self._reset_arrives)
 

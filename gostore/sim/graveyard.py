@@ -1,27 +1,28 @@
-"""How a world ends: its suspended coroutines are freed without running a line of them.
+"""Teardown of a simulation: free its suspended coroutines without running their ``finally`` blocks.
 
 Theory of operation
 -------------------
-Dropping the last reference to a suspended coroutine or generator throws
-``GeneratorExit`` into it: its ``finally`` blocks and ``async with`` exits run. For a node that has crashed that would
-be life after death, and for a world that is over it would be life at a random moment. There is no call to drop a frame
-silently, but there is a rule: an object's finalizer runs at most once (PEP 442), and CPython notes in a bit of the
-object's garbage collection header that it has run (``gc.is_finalized`` reads it). We set that bit on every suspended
-coroutine and generator of the world; freeing one then releases its frame and everything in it, and runs nothing.
+Dropping the last reference to a suspended coroutine or generator throws ``GeneratorExit`` into it, which runs its
+``finally`` blocks and ``async with`` exits. A crashed node would then run code after its crash, and a closed simulation
+would run code at an unpredictable time. Python has no call that discards a frame silently. However, an object's
+finalizer runs at most once (PEP 442), and CPython records that it has run in a bit of the object's garbage collection
+header (``gc.is_finalized`` reads it). This module sets that bit on every suspended coroutine and generator of the
+simulation. Freeing one then releases its frame and everything in it, and runs no code.
 
-They are found by walking the object graph from the world's tasks, through coroutines, their frames' values and
-whatever those refer to, but not through modules, classes and functions, which lead out of the world. The walk is
-bounded; should it miss something (or should the bit not be where we expect it: :func:`silencing_works` tries it), a
-second line holds: a closed world ignores every call to its loops, and its network and disks are reachable only through
-those.
+The coroutines are found by walking the object graph from the simulation's tasks, through coroutines, the values in
+their frames and everything those refer to. The walk does not enter modules, classes or the globals of functions, which
+lead out of the simulation. The walk is bounded, so it may miss a coroutine, and the bit may not be where it is expected
+(:func:`silencing_works` tests that). There is a fallback for both cases: a closed simulation ignores every call to its
+event loops, and its network and disks are reachable only through those loops.
 
-Setting the bit on another owner's generator (a fixture that a test's closure refers to) has no effect on it unless
-it, too, is dropped half way.
+The walk may also reach a generator that belongs to other code, such as a fixture that a test's closure refers to.
+Setting the bit has no effect on that generator unless it, too, is dropped before it finishes.
 
-*Why not do without it?* The second line alone keeps a finished world from acting, but its ``finally`` blocks still run:
-they print, append to lists of the program around, and use the interpreter while the next world is running. With
-:func:`silencing_works` returning False, the same seed gives another trace as the second world of a process, and memory
-grows from world to world (``tests/sim/test_determinism.py`` and ``test_graveyard.py`` fail).
+*Why is the fallback not enough?* It keeps a closed simulation from affecting its network and disks, but ``finally``
+blocks still run: they print, append to lists of the surrounding program, and use the interpreter while the next
+simulation is running. If :func:`silencing_works` returns False, the same seed gives a different trace in the second
+simulation of a process, and memory grows with each simulation (``tests/sim/test_determinism.py`` and
+``tests/sim/test_graveyard.py`` fail).
 """
 
 from __future__ import annotations
@@ -41,40 +42,41 @@ from typing import Any, Final
 from gostore.check.history import History
 from gostore.trace.journal import Journal
 
-# The header lies directly before the object: two words, of which the second carries flags in its low bits
-# (Include/internal/pycore_gc.h: _PyGC_PREV_MASK_FINALIZED).
+# The garbage collection header lies directly before the object. It has two words, and the second holds flags in its low
+# bits (Include/internal/pycore_gc.h: _PyGC_PREV_MASK_FINALIZED).
 _FLAGS_BEFORE_OBJECT_BYTES: Final = ctypes.sizeof(ctypes.c_size_t)
 _FINALIZED: Final = 1
 
-# Objects examined when a world closes. Five nodes have some ten thousand; above the bound the second line holds.
+# The most objects that are examined when a simulation closes. Five nodes have roughly ten thousand. Beyond this limit,
+# only the fallback applies (see the module's docstring).
 OBJECTS_MAX: Final = 1_000_000
 
 _SUSPENDABLE: Final = frozenset({types.CoroutineType, types.GeneratorType, types.AsyncGeneratorType})
 _DEAD_ENDS: Final = frozenset(
     {
-        # These refer to nothing of interest,
+        # The walk stops at these types. The first refer to nothing of interest,
         *(types.BuiltinFunctionType, Random),
-        # these to all that was ever recorded, which is most of what there is,
+        # these refer to all recorded events and operations, which make up most of the objects,
         *(Journal, History),
-        # and these lead out of the world (a frame, to those that called it).
+        # and these lead out of the simulation (a frame refers to its callers).
         *(types.ModuleType, type, types.FrameType, logging.Logger, logging.RootLogger),
     }
 )
 _CONTAINERS: Final = frozenset({dict, list, tuple, deque, types.MethodType, types.CellType})
-"""The most frequent kinds."""
+"""The most common container types, which the walk of the object graph enters without further checks."""
 
 
 def silence(things: Iterable[Any]) -> int:
-    """Make sure that no suspended coroutine or generator reachable from ``things`` runs when it is freed.
+    """Prevent every suspended coroutine or generator reachable from ``things`` from running code when it is freed.
 
-    Returns how many there were.
+    Return the number of coroutines and generators that were marked.
     """
     if not silencing_works():
         return 0
-    found = _suspended(things)
-    for suspended in found:
+    coroutines = _suspended(things)
+    for suspended in coroutines:
         _silence(suspended)
-    return len(found)
+    return len(coroutines)
 
 
 def _silence(suspended: Any) -> None:
@@ -92,39 +94,39 @@ def _is_suspended(thing: Any) -> bool:
 
 
 def _suspended(things: Iterable[Any]) -> list[Any]:
-    """All suspended coroutines and generators reachable from ``things``, breadth first."""
-    found: list[Any] = []
-    seen: dict[int, Any] = {}  # an address means an object only as long as the object lives
+    """Return all suspended coroutines and generators reachable from ``things``, in breadth-first order."""
+    coroutines: list[Any] = []
+    visited: dict[int, Any] = {}  # holds the objects, because an id is unique only while its object is alive
     layer = list(things)
-    while layer and len(seen) < OBJECTS_MAX:
-        plain: list[Any] = []
+    while layer and len(visited) < OBJECTS_MAX:
+        to_expand: list[Any] = []
         closed_over: list[Any] = []
-        for thing in filter(gc.is_tracked, layer):  # others hold no coroutine
-            if id(thing) in seen:
+        for thing in filter(gc.is_tracked, layer):  # untracked objects cannot refer to a coroutine
+            if id(thing) in visited:
                 continue
-            seen[id(thing)] = thing
+            visited[id(thing)] = thing
             kind = type(thing)
             if kind in _CONTAINERS:
-                plain.append(thing)
+                to_expand.append(thing)
             elif kind is types.FunctionType:
-                # Its globals are a module's; what it has closed over is the world's.
+                # A function's globals belong to a module; its closure and defaults belong to the simulation.
                 closed_over += (thing.__closure__ or ()) + (thing.__defaults__ or ())
             elif kind not in _DEAD_ENDS and not _leads_out(thing):
-                plain.append(thing)
+                to_expand.append(thing)
                 if kind in _SUSPENDABLE and _is_suspended(thing):
-                    found.append(thing)
-        layer = closed_over + gc.get_referents(*plain)
-    return found
+                    coroutines.append(thing)
+        layer = closed_over + gc.get_referents(*to_expand)
+    return coroutines
 
 
 def _leads_out(thing: Any) -> bool:
-    """Whether it is the loop around the world, or a class with a metaclass."""
+    """Return whether ``thing`` leads out of the simulation: it is a real event loop, or a class with a metaclass."""
     return issubclass(type(thing), (asyncio.AbstractEventLoop, type)) and not hasattr(thing, "scheduler")
 
 
 @cache
 def silencing_works() -> bool:
-    """Whether this interpreter keeps the bit where we expect it: tried on a generator of our own, once."""
+    """Return whether setting the "finalized" bit suppresses ``finally`` blocks in this interpreter. Tested once."""
     if sys.implementation.name != "cpython" or "free-threading" in sys.version:
         return False
     ran: list[bool] = []

@@ -1,4 +1,4 @@
-"""Scheduled callbacks."""
+"""Callback and timer handles of the simulated event loop."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ if TYPE_CHECKING:
 
 
 Call = tuple[Any, ...]
-"""A callback and its arguments. Together, as calling it then needs no other tuple."""
+"""A callback followed by its arguments. They share one tuple so that the call does not have to build another."""
 
 
 def _nothing() -> None:
-    """Replaces a cancelled callback, which is so released before its time has come."""
+    """Do nothing. This replaces a cancelled callback, so that the callback is freed before it would have been due."""
 
 
 _NOTHING: Final = (_nothing,)
 
 
 class SimHandle:
-    """A scheduled callback, as ``asyncio.Handle``."""
+    """A cancellable callback that is scheduled on a simulated event loop, like ``asyncio.Handle``."""
 
     __slots__ = ("_cancelled", "_context", "call")
 
     cancelled_timer = False
     plain = False
-    """Whether the callback needs no running event loop, which takes time to change."""
+    """Whether the callback can run without its loop being set as asyncio's running loop, which is slow to switch."""
 
     def __init__(self, call: Call, context: Context) -> None:
         self.call = call
@@ -43,7 +43,7 @@ class SimHandle:
 
 
 class SimTimer(SimHandle):
-    """A callback for a moment, as ``asyncio.TimerHandle``."""
+    """A cancellable callback that is scheduled for a given virtual time, like ``asyncio.TimerHandle``."""
 
     __slots__ = ("_scheduler", "_when", "cancelled_timer")
 
@@ -53,7 +53,7 @@ class SimTimer(SimHandle):
         self._cancelled = False
         self.cancelled_timer = False
         self._when = when
-        self._scheduler: Scheduler | None = scheduler  # while it is in the heap
+        self._scheduler: Scheduler | None = scheduler  # None once the timer has left the heap
 
     def cancel(self) -> None:
         if not self._cancelled:
@@ -68,14 +68,14 @@ class SimTimer(SimHandle):
 
 
 class PlainHandle(SimHandle):
-    """A callback that uses nothing of asyncio, or gives it the loop."""
+    """A faster handle for a callback that does not use asyncio, or that passes the event loop to it explicitly."""
 
     __slots__ = ()
     plain = True
 
 
 class PlainTimer(SimTimer):
-    """The same for a moment."""
+    """A faster timer for a callback that does not use asyncio, or that passes the event loop to it explicitly."""
 
     __slots__ = ()
     plain = True

@@ -1,7 +1,7 @@
-"""``gs.simulate(latency=...)``: how long messages between nodes take, as a study describes it.
+"""User-defined latency models for messages between nodes: the argument ``latency`` of ``gs.simulate``.
 
-Everything that a user may give becomes one function, :data:`Draw`. Without ``latency``, messages take the time of their
-:class:`~gostore.sim.links.Link`.
+Every accepted form of the argument is converted to one sampling function, a :data:`Draw`. Without ``latency``, a
+message takes the latency of its :class:`~gostore.sim.links.Link`.
 """
 
 from __future__ import annotations
@@ -16,12 +16,15 @@ from gostore.core.arguments import names_taken, own_number
 from gostore.core.errors import BadRequest, ConfigError
 
 Draw = Callable[[Random, str, str, Callable[[], Any]], float]
-"""``draw(rng, sender, receiver, message)``: the seconds that one message takes. ``message()``: its value."""
+"""A function ``draw(rng, sender, receiver, message)`` that samples the latency of one message, in seconds.
+
+Calling ``message()`` returns the message's value.
+"""
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
 
 _NODE: Final = re.compile(r"n\d+")
-"""The names that nodes have unless they are given one."""
+"""Matches the default names of nodes: n1, n2 and so on."""
 
 EXPECTED: Final = (
     "expected seconds, a list of measured seconds, a distribution of scipy.stats, a function of "
@@ -30,13 +33,16 @@ EXPECTED: Final = (
 
 
 def latency_of(given: Any) -> Draw:
-    """Raises :class:`ConfigError` for what is none of the above."""
+    """Convert the ``latency`` argument of ``gs.simulate`` to a sampling function.
+
+    Raises :class:`ConfigError` if ``given`` has none of the forms that :data:`EXPECTED` lists.
+    """
     if isinstance(given, Mapping):
         return _regions(given)
-    return _one(given, "latency")
+    return _sampler(given, "latency")
 
 
-def _one(given: Any, where: str) -> Draw:
+def _sampler(given: Any, where: str) -> Draw:
     given = own_number(given)
     if isinstance(given, int | float) and not isinstance(given, bool):
         seconds = _checked(given, where)
@@ -46,7 +52,7 @@ def _one(given: Any, where: str) -> Draw:
         if not measured:
             raise ConfigError(f"{where} = {given!r}: expected at least one measured time")
         return lambda rng, sender, receiver, message: measured[int(rng.random() * len(measured))]
-    # scipy.stats and statistics.NormalDist have a quantile function, with which our own generator draws.
+    # scipy.stats and statistics.NormalDist provide a quantile function, so samples can come from the seeded generator.
     quantile = getattr(given, "ppf", None) or getattr(given, "inv_cdf", None)
     if quantile is not None:
         return lambda rng, sender, receiver, message: max(0.0, float(quantile(rng.random() or 0.5)))
@@ -78,29 +84,40 @@ def _checked(value: Any, where: str) -> float:
 
 
 def _regions(table: Mapping[Any, Any]) -> Draw:
-    """``table[a][b]``: from region a to region b, and back unless ``table[b][a]`` says otherwise."""
+    """Return a sampling function for a table of latencies between regions.
+
+    ``table[a][b]`` is the latency from region a to region b. It also applies from b to a, unless ``table[b][a]`` is
+    given.
+    """
     names = [str(name) for name in table]
     for name, row in table.items():
         if not isinstance(row, Mapping):
             raise ConfigError(f"latency[{name!r}] = {row!r:.80}: expected a mapping of regions to seconds")
         if unknown := [other for other in row if other not in table]:
-            raise ConfigError(f"latency[{name!r}] has {unknown[0]!r}, which is no region; there are {', '.join(names)}")
+            raise ConfigError(
+                f"latency[{name!r}] has {unknown[0]!r}, which is not one of the regions {', '.join(names)}"
+            )
     draws: dict[tuple[str, str], Draw] = {}
-    for one in table:
-        for other in table:
-            value = table[one].get(other, table[other].get(one))
+    for source in table:
+        for target in table:
+            value = table[source].get(target, table[target].get(source))
             if value is None:
-                raise ConfigError(f"latency has no time from {one!r} to {other!r}; add latency[{one!r}][{other!r}]")
-            draws[str(one), str(other)] = _one(value, f"latency[{one!r}][{other!r}]")
-    places = {name: name for name in names}
+                raise ConfigError(
+                    f"latency has no time from {source!r} to {target!r}; add latency[{source!r}][{target!r}]"
+                )
+            draws[str(source), str(target)] = _sampler(value, f"latency[{source!r}][{target!r}]")
+    region_by_node = {name: name for name in names}
     shared = [name for name in names if not _NODE.fullmatch(name)] or names
 
-    def place(node: str) -> str:
-        """A region with the name of a node has that node alone. The other nodes are placed in turn, by their number."""
-        found = places.get(node)
-        if found is None:
+    def region_of(node: str) -> str:
+        """Return the node's region: the one with the node's name, or else one assigned round-robin by node number."""
+        region = region_by_node.get(node)
+        if region is None:
             digits = node[len(node.rstrip("0123456789")) :]
-            found = places[node] = shared[(int(digits or 1) - 1) % len(shared)]
-        return found
+            region = region_by_node[node] = shared[(int(digits or 1) - 1) % len(shared)]
+        return region
 
-    return lambda rng, sender, receiver, message: draws[place(sender), place(receiver)](rng, sender, receiver, message)
+    def draw(rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
+        return draws[region_of(sender), region_of(receiver)](rng, sender, receiver, message)
+
+    return draw

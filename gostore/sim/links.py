@@ -1,7 +1,7 @@
-"""What lies between two hosts: latency, loss, duplication, reordering and cuts, for each direction.
+"""Directed links between simulated hosts, with their latency, loss, duplication, reordering and partitions.
 
-A link is a direction: ``links.get("n1", "n2")`` is what n1's packets to n2 meet. All directions share one default
-until one of them is changed, so that a thousand nodes do not make a million links.
+``links.get("n1", "n2")`` is the link that carries packets from n1 to n2. All pairs of hosts share one default link
+until theirs is changed, so that a thousand nodes do not need a million objects.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from statistics import NormalDist
 
 from gostore.core.link_fault import NO_FAULT, LinkFault, either
 
-# Points of the latency distribution kept in a table: drawing from it costs a tenth of drawing a logarithmic normal
-# variate, and its largest value is the 1 - 1/2048 quantile, which bounds the natural latency.
+# The number of precomputed quantiles of the latency distribution. Sampling from this table costs a tenth of generating
+# a log-normal variate. Its largest entry is the 1 - 1/2048 quantile, which bounds the latency without faults.
 _QUANTILES = 1024
 
 
@@ -28,17 +28,17 @@ def _quantiles(sigma: float) -> tuple[float, ...]:
 
 
 def latency_factor(rng: random.Random, sigma: float) -> float:
-    """A draw from the log-normal distribution of median 1 and shape ``sigma``."""
+    """Sample the log-normal distribution with median 1 and shape ``sigma``."""
     return _quantiles(sigma)[int(rng.random() * _QUANTILES)]
 
 
 @dataclass(slots=True)
 class Link:
-    """One direction between two hosts. Times in seconds, the others are probabilities from 0 to 1.
+    """The latency and fault parameters of the network from one host to another, in one direction.
 
-    Latency is ``latency_s`` times a log-normal factor of median 1 and shape ``sigma``, plus ``delay_s``, plus a
-    uniform draw up to ``jitter_s``. ``reorder`` holds a datagram back by up to ten latencies; ``cut`` loses
-    everything.
+    The latency is ``latency_s`` times a log-normal factor with median 1 and shape ``sigma``, plus ``delay_s``, plus a
+    uniform sample of up to ``jitter_s``. Times are in seconds. ``loss``, ``duplicate`` and ``reorder`` are
+    probabilities from 0 to 1. A reordered datagram is delayed by up to ten more latencies. ``cut`` drops every packet.
     """
 
     latency_s: float = 0.000_5
@@ -50,11 +50,11 @@ class Link:
     reorder: float = 0.0
     cut: bool = False
     fault: LinkFault = NO_FAULT
-    """What was injected, as a whole: see :meth:`under`."""
+    """The injected fault that :meth:`under` has applied to this link."""
     quantiles: tuple[float, ...] = field(init=False, repr=False, compare=False)
-    """Of the latency's factor."""
+    """The precomputed quantiles of the log-normal latency factor."""
     plain: bool = field(init=False, repr=False, compare=False)
-    """Whether each datagram arrives once, after a latency of its own."""
+    """Whether the link has a random latency and never drops, duplicates or holds back a datagram (the fast path)."""
 
     def __post_init__(self) -> None:
         for name in ("latency_s", "sigma", "delay_s", "jitter_s"):
@@ -67,7 +67,7 @@ class Link:
         self.plain = self.sigma > 0 and not (self.loss or self.duplicate or self.reorder or self.cut)
 
     def under(self, fault: LinkFault) -> Link:
-        """This link with an injected fault. Here and nowhere else a simulated network learns what a fault does."""
+        """Return a copy of this link with ``fault`` applied. Only this method maps faults to link parameters."""
         return dataclasses.replace(
             self,
             delay_s=self.delay_s + fault.delay_s,
@@ -80,42 +80,42 @@ class Link:
         )
 
     def draw_s(self, rng: random.Random) -> float:
-        """The latency of one packet."""
+        """Sample the latency of one packet, in seconds."""
         latency_s = self.latency_s * self.quantiles[int(rng.random() * _QUANTILES)] + self.delay_s
         return latency_s + rng.random() * self.jitter_s if self.jitter_s else latency_s
 
     def draw_fault_s(self, rng: random.Random) -> float:
-        """What faults add to a latency that a study has given."""
+        """Sample the delay and jitter that faults add to a user-defined latency, in seconds."""
         return self.delay_s + (rng.random() * self.jitter_s if self.jitter_s else 0.0)
 
 
 class Links:
-    """The links of a network: a default, and the directions that differ from it."""
+    """All links of a simulated network: one default link, and overrides for single (source, target) pairs."""
 
     __slots__ = ("default", "special")
 
     def __init__(self, default: Link) -> None:
         self.default = default
         self.special: dict[tuple[str, str], Link] = {}
-        """Read it first where speed matters: :meth:`get` has nothing else to look at."""
+        """The links that differ from the default, by (source, target). Hot paths read this instead of :meth:`get`."""
 
     def get(self, source: str, target: str) -> Link:
-        """What packets from ``source`` to ``target`` (names of nodes) meet."""
+        """Return the link that carries packets from the node ``source`` to the node ``target``."""
         if self.special:
             return self.special.get((source, target), self.default)
         return self.default
 
     def set(self, source: str, target: str, **changes: float | bool) -> None:
-        """Change one direction; fields are those of :class:`Link`. Raises ``TypeError`` or ``ValueError``."""
+        """Change fields of the :class:`Link` from ``source`` to ``target``. Raises ``TypeError`` or ``ValueError``."""
         self.special[source, target] = dataclasses.replace(self.get(source, target), **changes)  # type: ignore[arg-type]
 
     def put(self, source: str, target: str, link: Link) -> None:
-        """Set one direction to this link, which must not change afterwards."""
-        self.special.pop((source, target), None)  # the latest change comes last
+        """Use ``link`` for packets from ``source`` to ``target``. The caller must not modify ``link`` afterwards."""
+        self.special.pop((source, target), None)  # keep the dict in order of the latest change
         self.special[source, target] = link
 
     def clear(self, source: str | None = None, target: str | None = None) -> None:
-        """Put directions back to the default: those from ``source``, to ``target``, or all."""
+        """Reset links to the default: those from ``source`` and to ``target``, where None matches any node."""
         if source is not None and target is not None:
             self.special.pop((source, target), None)
             return
@@ -124,6 +124,6 @@ class Links:
                 del self.special[pair]
 
     def __iter__(self) -> Iterator[tuple[str, str, Link]]:
-        """The directions that differ, as (source, target, link), in the order in which they were changed."""
+        """Yield (source, target, link) for each link that differs from the default, in the order of the changes."""
         for (source, target), link in self.special.items():
             yield source, target, link

@@ -1,32 +1,34 @@
-"""An asyncio event loop with virtual time; one per node, all on one scheduler.
+"""An asyncio event loop that runs on virtual time. Each node has one, and all of them share one scheduler.
 
 Theory of operation
 -------------------
-A node uses asyncio's standard calls, so the simulator is an event loop. It is asyncio's own machinery that runs on it
-(C tasks and futures, streams, locks, time-outs); the loop provides only what those ask of a loop: ready callbacks,
+A node uses asyncio's standard calls, so the simulator is an event loop. asyncio's own machinery (C tasks and futures,
+streams, locks, timeouts) runs on it unchanged. The loop provides only what that machinery needs: ready callbacks,
 timers and transports.
 
-*Processor.* A node has one processor. Every callback takes ``Processor.callback_s``, and every byte that is sent or
-received ``Processor.byte_s`` more (:meth:`SimLoop.charge`). What becomes ready meanwhile waits in ``_ready``. ``_spin``
-runs ready callbacks one after the other, each at the time at which the processor is free, until the ready queue is
-empty or something else in the world is due first; then it leaves a wake-up in the heap. A node can therefore be
-overloaded, and the callbacks of several nodes interleave in the order of virtual time.
+*CPU.* A node has one CPU. Every callback takes ``Processor.callback_s``, and every byte sent or received adds
+``Processor.byte_s`` (:meth:`SimLoop.charge`). Callbacks that become ready meanwhile wait in ``_ready``. ``_spin`` runs
+them one after the other, each as soon as the CPU is free, until the queue is empty or another event of the simulation
+is due first; in that case it leaves a wake-up in the scheduler's heap. A node can therefore be overloaded, and the
+callbacks of several nodes interleave in the order of virtual time.
 
-*A busy machine.* Other processes want the processor, too. Whenever a node that had nothing to do gets something, and
-whenever it has run for ``SLICE_S``, it first waits for its turn (:attr:`SimLoop.turn_s`), and whatever comes meanwhile
-waits with it: timers are late, answers are slow.
+*CPU contention.* On a busy machine, other processes compete for the CPU. Whenever an idle node gets work, and whenever
+a node has run for ``SLICE_S``, it first waits for its next time slice (:attr:`SimLoop.turn_s`). Everything that arrives
+meanwhile waits too, so timers fire late and replies are slow.
 
-*Identity.* What happens to a machine happens to its loop. A *paused* loop keeps collecting ready callbacks and runs
-none (a stopped process: its timers are late when it goes on). A *crashed* loop runs nothing ever again, accepts
-nothing, and keeps everything that it had: see ``_held``.
+*Process faults.* A fault of a process is applied to its loop. A *paused* loop keeps collecting ready callbacks but runs
+none, like a stopped process whose timers fire late when it resumes. A *crashed* loop never runs or schedules anything
+again, but keeps references to everything that it had (``_held``).
 
-*A crash runs no finally block.* A suspended coroutine that is garbage collected gets ``GeneratorExit`` and runs its
-``finally`` blocks: a dead node would act. Therefore a loop refers strongly to each of its unfinished tasks (asyncio
-itself does so only weakly, which on a real loop makes unreferenced tasks vanish at random), and after a crash to every
-callback it still had. When the world is closed :mod:`gostore.sim.graveyard` disposes of them without running them.
+*A crash runs no finally block.* A suspended coroutine that is garbage collected receives ``GeneratorExit`` and runs its
+``finally`` blocks, so a dead node would still act. A loop therefore holds strong references to its unfinished tasks
+and, after a crash, to all its pending callbacks. (asyncio itself holds tasks only weakly, so on a real loop
+unreferenced tasks vanish unpredictably.) When the simulation is closed, :mod:`gostore.sim.graveyard` frees them without
+running them.
 
-*Order.* asyncio keeps tasks in sets (``asyncio.wait``, task groups), which iterate by hash; here tasks and futures
-hash by order of creation instead of by address. A task's default name is numbered per world, not per process.
+*Order.* asyncio keeps tasks in sets (``asyncio.wait``, task groups), whose iteration order depends on hashes. Here,
+tasks and futures hash by order of creation instead of by address. Default task names are numbered per simulation, not
+per process.
 """
 
 from __future__ import annotations
@@ -51,24 +53,28 @@ from gostore.sim.trace import mark
 if TYPE_CHECKING:
     from gostore.sim.net import Host
 
-# Finished tasks are dropped from a loop's list of tasks when it has grown to this, or to twice what is unfinished.
+# A loop removes finished tasks from its task list when the list reaches this length, or twice the number of tasks that
+# were unfinished at the last sweep if that is more.
 SWEEP_MIN = 256
 
-# On a busy machine a process runs for so long before others have their turn. Seconds.
+# The time slice on a busy machine: a process runs for this many seconds before it must wait for the CPU again.
 SLICE_S = 0.003
 
-# Uncaught errors, kept for an examination of the node; later ones are only logged and counted.
+# The most uncaught errors that a loop keeps for inspection. Later ones are only logged and counted.
 ERRORS_KEPT_MAX = 100
 
 
 @dataclass(frozen=True, slots=True)
 class Processor:
-    """Service times. The defaults are those of a Python process on loopback, within a factor of two."""
+    """The CPU cost model of a simulated node: the service time per callback and per byte.
+
+    The defaults match a Python process that communicates over loopback, within a factor of two.
+    """
 
     callback_s: float = 5e-6
-    """Seconds for each callback, whatever it does: 200,000 callbacks a second keep a node busy."""
+    """CPU seconds per callback, whatever it does. With the default, 200,000 callbacks per second saturate a node."""
     byte_s: float = 1e-9
-    """Seconds for each byte sent or received: 1 GB/s."""
+    """CPU seconds per byte sent or received. The default corresponds to 1 GB/s."""
 
     def __post_init__(self) -> None:
         if self.callback_s < 0 or self.byte_s < 0:
@@ -76,12 +82,12 @@ class Processor:
 
 
 class SimTask(asyncio.Task[Any]):
-    """A task that hashes by order of creation, so that sets of tasks iterate alike in every run."""
+    """A task that hashes by order of creation, so that sets of tasks iterate in the same order in every run."""
 
     __slots__ = ("_order",)
 
     def __init__(self, coro: Coroutine[Any, Any, Any], *, loop: SimLoop, order: int, **options: Any) -> None:
-        self._order = order  # before asyncio's own constructor, which puts the task into a set
+        self._order = order  # set it first: asyncio's constructor puts the task into a set
         super().__init__(coro, loop=loop, **options)
 
     def __hash__(self) -> int:
@@ -89,7 +95,7 @@ class SimTask(asyncio.Task[Any]):
 
 
 class SimFuture(asyncio.Future[Any]):
-    """A future that hashes by the order in which futures were first hashed; most never are."""
+    """A future with a deterministic hash. It gets a serial number when it is first hashed, which most never are."""
 
     __slots__ = ("_order",)
 
@@ -104,9 +110,10 @@ class SimFuture(asyncio.Future[Any]):
 
 
 class SimLoop(asyncio.AbstractEventLoop):
-    """The event loop of one incarnation of one node. A restarted node gets a new one.
+    """The event loop of one incarnation of one simulated node. A restarted node gets a new loop.
 
-    ``name`` and ``index`` identify it in traces, ``host`` is its place in the network, ``clock`` its wall clock.
+    ``name`` and ``index`` identify the loop in traces, ``host`` is its machine in the network, and ``clock`` is its
+    wall clock.
     """
 
     def __init__(
@@ -130,20 +137,20 @@ class SimLoop(asyncio.AbstractEventLoop):
         self.dead = False
         self.paused = False
         self._ready: deque[SimHandle] = deque()
-        self._armed = False  # a wake-up is in the heap, or _spin is at work, or the loop must not run
-        self._token = 0  # a wake-up with another token is void
-        self._free_at = 0.0  # when the processor has done what it was given
-        self.debt_s = 0.0  # what the running callback costs beyond the fixed price
+        self._armed = False  # true if a wake-up is in the heap, _spin is running, or the loop must not run
+        self._token = 0  # wake-ups with a different token are stale and ignored
+        self._free_at = 0.0  # the virtual time at which the CPU finishes its current work
+        self.debt_s = 0.0  # CPU time that the running callback costs in addition to callback_s
         trace = scheduler.trace
         self._marks = trace.buffer
         self._shown = trace.show_callback if trace.sink is not None else None
         self._callback_s = processor.callback_s
         self.turn_s: Callable[[], float] | None = None
-        """On a busy machine: draws how long the process waits for its next turn."""
+        """On a busy machine, a function that samples the seconds until the next time slice; otherwise None."""
         self._slice_ends_at = 0.0
         self._tasks: list[SimTask] = []
         self._sweep_at = SWEEP_MIN
-        self._held: list[Any] = []  # what a crash must not let go
+        self._held: list[Any] = []  # objects that must stay alive after a crash
         self._exception_handler: Callable[[asyncio.AbstractEventLoop, dict[str, Any]], Any] | None = None
         self._task_factory: Callable[..., Any] | None = None
         scheduler.loops.append(self)
@@ -175,7 +182,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         self, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Any:
         if self.scheduler.running and not guard.inside():
-            raise RuntimeError(f"{self!r}: another thread cannot call into a simulated world; it would not be replayed")
+            raise RuntimeError(f"{self!r}: another thread cannot call into a simulation; it could not be replayed")
         return self.call_soon(callback, *args, context=context)
 
     def call_later(  # type: ignore[override]
@@ -190,19 +197,19 @@ class SimLoop(asyncio.AbstractEventLoop):
         return self.start(SimTimer(when, call, copy_context() if context is None else context, self.scheduler))
 
     def start(self, timer: SimTimer) -> SimTimer:
-        """It fires when it is due."""
+        """Schedule ``timer`` to fire at its due time, and return it. On a crashed loop, the timer is cancelled."""
         scheduler = self.scheduler
         if self.dead:
             timer._cancelled = True
             self._held.append(timer)
-        elif not scheduler.dead:  # Scheduler.at, without the call
+        elif not scheduler.dead:  # Scheduler.at, inlined for speed
             scheduler.seq = seq = scheduler.seq + 1
             when, now = timer._when, scheduler.now
             heappush(scheduler.heap, (when if when > now else now, seq, self._fire, timer))
         return timer
 
     def _fire(self, timer: SimTimer) -> None:
-        """A timer has come due."""
+        """Handle a timer that is due: post its callback to the loop, unless it was cancelled."""
         timer._scheduler = None
         if timer._cancelled:
             self.scheduler.cancelled -= 1
@@ -210,11 +217,12 @@ class SimLoop(asyncio.AbstractEventLoop):
             self.post(timer)
 
     def post(self, handle: SimHandle) -> None:
-        """The world hands the node a callback (a timer, a packet): it runs as soon as the processor is free."""
+        """Submit a callback from the simulator, such as a timer or a packet. It runs as soon as the CPU is free."""
         if self._armed:
             (self._held if self.dead else self._ready).append(handle)
             return
-        # Never inside another node's callback, which may have called into the world (a fault, a harness).
+        # Never run it inside another node's callback, which may have called the simulator (to inject a fault, for
+        # example).
         scheduler = self.scheduler
         if self._free_at <= scheduler.now and not scheduler.busy and self.turn_s is None:
             self._armed = True
@@ -230,25 +238,26 @@ class SimLoop(asyncio.AbstractEventLoop):
         self.scheduler.at(self._free_at, self._spin, self._token)
 
     def _wait_for_turn(self, draw: Callable[[], float]) -> None:
-        """The processor is free for this node later than it has worked off what it was given."""
+        """Delay the node by ``draw()`` seconds and start a new time slice, if it was idle or its slice is used up."""
         now = self.scheduler.now
-        if self._free_at < now or self._free_at >= self._slice_ends_at:  # it was idle, or has used its slice up
+        if self._free_at < now or self._free_at >= self._slice_ends_at:
             self._free_at = max(self._free_at, now) + draw()
             self._slice_ends_at = self._free_at + SLICE_S
 
     def _spin(self, token: int) -> None:
-        """A wake-up."""
+        """Handle a wake-up from the scheduler: run the ready callbacks, unless it is stale or the loop is stopped."""
         if token == self._token and not self.paused and not self.dead:
             if self._ready:
                 self._run(self._ready.popleft())
             else:
                 self._armed = False
 
-    def _run(self, handle: SimHandle) -> None:  # noqa: PLR0912  # in parts, it would take longer
-        """Run this callback, and then those that are ready, each when the processor is free, until something else in
-        the world comes first.
+    def _run(self, handle: SimHandle) -> None:  # noqa: PLR0912  # splitting it would be slower
+        """Run ``handle`` and then the ready callbacks, until none is left or another event is due first.
+
+        Each callback runs at the virtual time at which the CPU becomes free.
         """
-        # This loop takes a tenth of a simulation's time, so nothing is looked up or called twice.
+        # This loop takes a tenth of a simulation's run time, so it avoids repeated lookups and calls.
         scheduler, ready, token = self.scheduler, self._ready, self._token
         marks, callback_s = self._marks, self._callback_s
         scheduler.current = self
@@ -267,7 +276,7 @@ class SimLoop(asyncio.AbstractEventLoop):
                     try:
                         handle._context.run(*handle.call)
                     except (SystemExit, KeyboardInterrupt):
-                        self._pay(now + callback_s)
+                        self._rearm_after_interrupt(now + callback_s)
                         raise
                     except BaseException as error:  # the loop's exception handler reports it, as with any asyncio loop
                         self._callback_failed(handle, error)
@@ -278,11 +287,11 @@ class SimLoop(asyncio.AbstractEventLoop):
                     self._free_at = free_at
                     if scheduler.predicate is not None:
                         scheduler.check()
-                    if self._token != token:  # it was paused, or has crashed
+                    if self._token != token:  # the callback paused or crashed this loop
                         return
                     if not ready:
                         break
-                    # The world stops here, or has something else to do before.
+                    # Return to the scheduler if it must stop here, or if another event is due before the next callback.
                     heap = scheduler.heap
                     stops = scheduler.count >= scheduler.count_stop or free_at > scheduler.until
                     if stops or (heap and heap[0][0] <= free_at):
@@ -297,28 +306,28 @@ class SimLoop(asyncio.AbstractEventLoop):
             scheduler.busy = False
 
     def _enter(self) -> None:
-        """This node's code runs next: make it the running loop, and the owner of generators begun from here on."""
+        """Make this loop asyncio's running loop, and the owner of asynchronous generators that start from now on."""
         self.scheduler.entered = self
         asyncio._set_running_loop(self)
         sys.set_asyncgen_hooks(None, self._asyncgen_dropped)
 
-    def _pay(self, free_at: float) -> None:
-        """A callback was interrupted from outside (Ctrl-C): keep the loop usable."""
+    def _rearm_after_interrupt(self, free_at: float) -> None:
+        """Schedule a new wake-up after Ctrl-C or ``SystemExit`` interrupted a callback, so the loop stays usable."""
         self._free_at = free_at
         self._arm()
 
     def charge(self, size_bytes: int) -> None:
-        """The running callback moves this many bytes; the processor is busy for so much longer."""
+        """Charge the running callback the CPU time for sending or receiving ``size_bytes`` bytes."""
         self.debt_s += size_bytes * self.processor.byte_s
 
     def _asyncgen_dropped(self, generator: AsyncGenerator[Any, Any]) -> None:
-        """An asynchronous generator was abandoned half way: close it as asyncio does, in a task."""
+        """Close an abandoned, unfinished asynchronous generator in a new task, as asyncio does."""
         if self.dead or self.scheduler.dead:
             return
         if self.scheduler.current is self:
             self.create_task(generator.aclose())
         else:
-            # The garbage collector found it while other code ran: keep it as it is.
+            # The garbage collector found the generator while other code was running, so keep it suspended.
             self._held.append(generator)
 
     # -- tasks and futures
@@ -328,7 +337,7 @@ class SimLoop(asyncio.AbstractEventLoop):
 
     def create_task(self, coro: Any, *, name: str | None = None, context: Context | None = None, **options: Any) -> Any:
         if self.scheduler.dead:
-            coro.close()  # it never began, so nothing of it runs
+            coro.close()  # the coroutine has not started, so closing it runs none of its code
         if self._task_factory is not None:
             options = options if context is None else {**options, "context": context}
             task = self._task_factory(self, coro, **options)
@@ -336,7 +345,7 @@ class SimLoop(asyncio.AbstractEventLoop):
                 task.set_name(name)
         else:
             order = self.scheduler.next_order()
-            # asyncio numbers unnamed tasks per process; a name may get into a log, so it is numbered per world here.
+            # asyncio numbers unnamed tasks per process. Names can appear in logs, so number them per simulation.
             name = name if name is not None else f"Task-{order}"
             task = SimTask(coro, loop=self, order=order, name=name, context=context, **options)
         if self.scheduler.dead:
@@ -349,21 +358,21 @@ class SimLoop(asyncio.AbstractEventLoop):
         return task
 
     def tasks(self) -> list[SimTask]:
-        """The unfinished tasks, in order of creation."""
+        """Return the unfinished tasks in order of creation."""
         return [task for task in self._tasks if not task.done()]
 
     @property
     def unfinished(self) -> bool:
-        """Whether anything in it may be suspended: a task, or what a crash has left."""
+        """Whether the loop may hold suspended coroutines: it has an unfinished task, or objects kept for a crash."""
         return bool(self._held) or any(not task.done() for task in self._tasks)
 
     @property
     def ready(self) -> int:
-        """How many callbacks wait for the processor."""
+        """The number of callbacks that are waiting for the CPU."""
         return len(self._ready)
 
     def sweep(self) -> None:
-        """Let go of finished tasks, and with them of their results."""
+        """Drop the references to finished tasks, so that they and their results can be freed."""
         self._tasks = self.tasks()
         self._sweep_at = max(SWEEP_MIN, 2 * len(self._tasks))
 
@@ -376,14 +385,14 @@ class SimLoop(asyncio.AbstractEventLoop):
     # -- pause and crash
 
     def pause(self) -> None:
-        """Stop running callbacks, as a process that gets SIGSTOP; what becomes due waits."""
+        """Stop running callbacks, like a process that receives SIGSTOP. Callbacks that become due are queued."""
         if not self.paused and not self.dead:
             self.paused = True
             self._armed = True
             self._token += 1
 
     def resume(self) -> None:
-        """Go on with all that has become due meanwhile."""
+        """Resume a paused loop, starting with the callbacks that became due during the pause."""
         if self.paused and not self.dead:
             self.paused = False
             if self._ready:
@@ -392,7 +401,7 @@ class SimLoop(asyncio.AbstractEventLoop):
                 self._armed = False
 
     def crash(self) -> None:
-        """Run nothing ever again, not even a ``finally``."""
+        """Stop the loop permanently. None of its code runs again, not even a ``finally`` block."""
         if not self.dead:
             self.dead = self._armed = True
             self._token += 1
@@ -400,11 +409,14 @@ class SimLoop(asyncio.AbstractEventLoop):
             self._ready.clear()
 
     def hold(self, thing: Any) -> None:
-        """Keep an object of a crashed node alive, so that its finalizer does not run."""
+        """Keep an object alive until the simulation is closed, so that its finalizer does not run after a crash."""
         self._held.append(thing)
 
     def dispose(self) -> None:
-        """Release everything when the world ends. No code of it runs, because it was silenced before."""
+        """Release all tasks and callbacks when the simulation closes.
+
+        None of their code runs, because :mod:`gostore.sim.graveyard` has disabled their finalizers.
+        """
         self.dead = self._armed = True
         for task in self._tasks:
             task._log_destroy_pending = False  # type: ignore[attr-defined]
@@ -445,7 +457,7 @@ class SimLoop(asyncio.AbstractEventLoop):
             self.errors.append(f"{message}: {error!r}" if error is not None else message)
         self.log.error("%s", message, exc_info=error)
 
-    # -- what asyncio asks about a loop
+    # -- the rest of asyncio's loop interface
 
     def is_running(self) -> bool:
         return self.scheduler.running and not self.dead
@@ -453,30 +465,30 @@ class SimLoop(asyncio.AbstractEventLoop):
     def is_closed(self) -> bool:
         return self.dead or self.scheduler.dead
 
-    get_debug = staticmethod(bool)  # False, without a call into Python: each new future asks
+    get_debug = staticmethod(bool)  # returns False without running Python code; every new future calls it
 
     def set_debug(self, enabled: bool) -> None:
-        """Debug mode measures real time; it stays off."""
+        """Do nothing. asyncio's debug mode measures real time, so it stays off."""
 
     def run_forever(self) -> NoReturn:
-        raise RuntimeError(f"{self!r} is driven by its world: use World.run(coroutine)")
+        raise RuntimeError(f"{self!r} is controlled by its simulation: use World.run(coroutine)")
 
     def run_until_complete(self, future: Any) -> NoReturn:
         if asyncio.iscoroutine(future):
             future.close()
-        raise RuntimeError(f"{self!r} is driven by its world: use World.run(coroutine)")
+        raise RuntimeError(f"{self!r} is controlled by its simulation: use World.run(coroutine)")
 
     def stop(self) -> NoReturn:
-        raise RuntimeError(f"{self!r} is driven by its world: use World.crash(name)")
+        raise RuntimeError(f"{self!r} is controlled by its simulation: use World.crash(name)")
 
     def close(self) -> None:
-        """A loop ends with its node (a crash) or its world."""
+        """Do nothing. A simulated loop ends only when its node crashes or the simulation is closed."""
 
     async def shutdown_asyncgens(self) -> None:
-        """Abandoned generators are closed one by one as they are dropped."""
+        """Do nothing. Each abandoned asynchronous generator is closed when it is dropped."""
 
     async def shutdown_default_executor(self, timeout: float | None = None) -> None:
-        """There is no executor."""
+        """Do nothing, because a simulated loop has no executor."""
 
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Callable[..., Any], *args: Any
@@ -502,7 +514,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     async def getaddrinfo(
         self, host: Any, port: Any, *, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
     ) -> list[Any]:
-        """Literal IPv4 addresses, ``localhost`` and the names of nodes. Raises ``socket.gaierror`` for others."""
+        """Resolve a literal IPv4 address, ``localhost`` or a node name. Raises ``socket.gaierror`` for other hosts."""
         return self.host.net.getaddrinfo(self.host, host, port, family, type, proto)
 
     async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:

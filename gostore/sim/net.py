@@ -1,10 +1,10 @@
-"""The in-memory network: hosts, addresses, datagrams. Byte streams are in :mod:`gostore.sim.streams`.
+"""The simulated network: hosts, addresses and UDP datagrams. TCP streams are in :mod:`gostore.sim.streams`.
 
-Every node is a host with an address of its own (10.0.0.1, 10.0.0.2, ...). ``127.0.0.1`` and ``localhost`` mean the
-host itself, ``0.0.0.0`` all its addresses. A datagram is delivered after the latency of its link into the receive
-buffer of the socket, which is bounded: a node that is paused or overloaded loses datagrams, as a real one does. Loss,
-duplication, reordering and cuts are those of the :class:`~gostore.sim.links.Link`; a cut takes packets that are under
-way, too.
+Every node is a host with its own address (10.0.0.1, 10.0.0.2, ...). ``127.0.0.1`` and ``localhost`` mean the host
+itself, and ``0.0.0.0`` means all its addresses. After the latency of its link, a datagram is put into the socket's
+receive buffer. The buffer is bounded, so a paused or overloaded node loses datagrams, as a real one does. The
+:class:`~gostore.sim.links.Link` determines loss, duplication, reordering and partitions. Cutting a link also drops the
+packets in flight on it.
 """
 
 from __future__ import annotations
@@ -32,48 +32,51 @@ if TYPE_CHECKING:
     from gostore.sim.loop import SimLoop
 
 CLIENT = "client"
-"""The host of clients."""
+"""The name of the simulated host on which clients run."""
 
 LOOPBACK = "127.0.0.1"
-ANY = ("0.0.0.0", "", "::")  # noqa: S104  (nothing is bound for real)
+ANY = ("0.0.0.0", "", "::")  # noqa: S104  (no real socket is bound)
 
-# Largest datagram of UDP over IPv4.
+# The largest payload of a UDP datagram over IPv4.
 DATAGRAM_BYTES_MAX = 65_507
-# One frame of Ethernet. The network card needs about a microsecond for it, so that smaller datagrams of one moment
-# may change places.
+# The size of one Ethernet frame. The network card sends it in about a microsecond, so datagrams up to this size count
+# as simultaneous if they are due together, and may be reordered (see gostore.sim.ties).
 FRAME_BYTES = 1_500
-# Bookkeeping of the kernel for each datagram in a receive buffer, so that many empty ones fill it as well.
+# The kernel's overhead per datagram in a receive buffer. Because of it, empty datagrams also fill the buffer.
 DATAGRAM_OVERHEAD_BYTES = 512
-# Ports for sockets that name none, as in RFC 6335, section 6.
+# The range of ports for sockets that do not choose one (RFC 6335, section 6).
 EPHEMERAL_PORT_MIN, EPHEMERAL_PORT_MAX = 49_152, 65_535
 _DATAGRAM = int(socket.SOCK_DGRAM)
 
 
 @dataclass(frozen=True, slots=True)
 class NetConfig:
-    """Constants of the network; times in seconds, sizes in bytes. What faults change is in ``Link``."""
+    """The fixed parameters of a simulated network, with times in seconds and sizes in bytes.
+
+    The parameters that faults change are in :class:`~gostore.sim.links.Link`.
+    """
 
     link: Link = field(default_factory=Link)
     loopback_latency_s: float = 20e-6
     bandwidth_bytes_per_s: float = 1.25e9
-    """Of each host's interface, outgoing: 10 Gbit/s."""
+    """The outgoing bandwidth of each host's network interface. The default is 10 Gbit/s."""
     receive_buffer_bytes: int = 212_992
-    """Of a UDP socket: Linux's default."""
+    """The size of a UDP socket's receive buffer. The default is that of Linux."""
     window_bytes: int = 262_144
-    """Of a TCP connection, each direction: bytes under way or not yet read by the receiver."""
+    """The TCP window per direction: the most bytes that may be in flight or not yet read by the receiver."""
     segment_bytes_max: int = 65_536
     split: float = 0.05
-    """Chance that a segment arrives in two pieces: streams have no message boundaries, and this shows who thinks so."""
+    """The probability that a TCP segment is read in two parts. This exposes code that assumes message boundaries."""
     retransmit_s: float = 0.2
-    """First wait before lost bytes are sent again; doubles up to ``retransmit_s_max``."""
+    """The initial retransmission timeout. It doubles with each retry, up to ``retransmit_s_max``."""
     retransmit_s_max: float = 2.0
     connect_retry_s: float = 1.0
     tcp_timeout_s: float = 20.0
-    """Bytes unacknowledged for so long reset the connection, unless its socket has the option TCP_USER_TIMEOUT."""
+    """A connection fails if data stays unacknowledged for this long. The option TCP_USER_TIMEOUT overrides it."""
 
 
 class Host:
-    """One machine's place in the network. It outlives its processes: a restarted node has the same address."""
+    """One machine in the simulated network, with its address and sockets. A restarted node keeps its host."""
 
     __slots__ = ("_next_port", "address", "down", "index", "name", "net", "nic_free_at", "rng", "sockets", "streams")
 
@@ -86,11 +89,11 @@ class Host:
         self.nic_free_at = 0.0
         self.rng = net.scheduler.rng(f"net:{name}")
         self.sockets: dict[tuple[int, str, int], Any] = {}  # (kind, address, port) -> endpoint or listener
-        self.streams: dict[Any, None] = {}  # open connections, in order
+        self.streams: dict[Any, None] = {}  # open connections, used as an ordered set
         self._next_port = EPHEMERAL_PORT_MIN
 
     def local_addresses(self, wanted: str | None) -> tuple[str, ...]:
-        """The addresses that binding to ``wanted`` claims. Raises ``OSError`` when it is not this host's."""
+        """Return the addresses that binding to ``wanted`` claims. Raises ``OSError`` if it is not a local address."""
         if wanted is None or wanted in ANY:
             return (self.address, LOOPBACK)
         if wanted in ("localhost", "::1") or wanted.startswith("127."):
@@ -102,7 +105,10 @@ class Host:
         )
 
     def bind(self, kind: int, wanted: str | None, port: int, endpoint: Any, *, shared: bool = False) -> SocketAddress:
-        """Claim an address; port 0 takes a free one. Raises ``OSError`` (EADDRINUSE, EADDRNOTAVAIL)."""
+        """Bind ``endpoint`` to an address and return that address. Port 0 selects a free port.
+
+        Raises ``OSError`` (EADDRINUSE or EADDRNOTAVAIL).
+        """
         addresses = self.local_addresses(wanted)
         port = port or self.free_port(kind)
         taken = [a for a in addresses if (kind, a, port) in self.sockets]
@@ -127,14 +133,17 @@ class Host:
             del self.sockets[key]
 
     def departs_at(self, now: float, size: int) -> float:
-        """When a packet handed to the interface now has left it."""
+        """Queue ``size`` bytes on the network interface, and return the virtual time at which they have been sent."""
         start = self.nic_free_at if self.nic_free_at > now else now
         self.nic_free_at = start = start + size / self.net.config.bandwidth_bytes_per_s
         return start
 
 
 class Network:
-    """All hosts and what is between them; ``links`` holds the faults, ``drops`` counts lost datagrams by reason."""
+    """The simulated network, which holds all hosts and delivers datagrams between them.
+
+    ``links`` holds the latencies and the injected faults. ``drops`` counts lost datagrams by reason.
+    """
 
     def __init__(self, scheduler: Scheduler, config: NetConfig | None = None) -> None:
         from gostore.sim.connect import Streams
@@ -147,21 +156,21 @@ class Network:
         self.in_order: list[Host] = []
         self.drops: dict[str, int] = {}
         self.on_drop: Callable[[str, int, int, bytes], None] | None = None
-        """Told of every lost datagram: reason, index of the sender and of the target (0: none), data."""
+        """Called for every lost datagram with the reason, the sender's index, the target's (0: none) and the data."""
         self.latency: Draw | None = None
-        """What a study has given for messages between nodes. It has no effect on those of clients."""
+        """The user-defined latency model for messages between nodes, if any. It does not apply to clients."""
         self.message_of: Callable[[bytes], Any] | None = None
-        """The value of a packet, for :attr:`latency`; None for the store's packets."""
+        """Decodes a packet to its message value for :attr:`latency`. It is None in a cluster that runs the store."""
         self.ties: Ties | None = None
-        """Decides between datagrams of the same moment, where the order of sending is not to."""
+        """Randomizes the order of datagrams that are due at the same time. If None, they arrive in sending order."""
         self.streams = Streams(self)
 
     def shuffle_ties(self) -> None:
-        """Datagrams that arrive at the same moment arrive in a random order from now on."""
+        """Deliver datagrams that are due at the same time in a seeded random order from now on."""
         self.ties = Ties(self.scheduler, self._arrive)
 
     def add_host(self, name: str) -> Host:
-        """A new machine with the next address. Raises ``ValueError`` for a name that is taken."""
+        """Add a host with the next free address and return it. Raises ``ValueError`` if the name is taken."""
         if name in self.hosts:
             raise ValueError(f"there is a host {name!r} already")
         index = len(self.hosts) + 1
@@ -172,10 +181,10 @@ class Network:
         self.in_order.append(host)
         return host
 
-    # -- names
+    # -- name resolution
 
     def find(self, source: Host, address: str) -> Host | None:
-        """The host behind an address as ``source`` sees it."""
+        """Return the host that ``source`` reaches at ``address``, or None. A loopback address is ``source`` itself."""
         if address.startswith("127.") or address in ANY:
             return source
         return self.by_address.get(address)
@@ -185,7 +194,7 @@ class Network:
         return address if host is None else host.name
 
     def resolve(self, source: Host, name: str) -> str:
-        """A literal address, ``localhost`` or the name of a node, as an address. Raises ``socket.gaierror``."""
+        """Resolve a literal address, ``localhost`` or a node name to an IPv4 address. Raises ``socket.gaierror``."""
         if name in ("localhost", "::1"):
             return LOOPBACK
         host = self.hosts.get(name)
@@ -194,12 +203,14 @@ class Network:
         try:
             return str(ipaddress.IPv4Address(name))
         except ValueError:
-            raise socket.gaierror(socket.EAI_NONAME, f"{name!r}: Name or service not known in this world") from None
+            raise socket.gaierror(
+                socket.EAI_NONAME, f"{name!r}: Name or service not known in this simulation"
+            ) from None
 
     def getaddrinfo(
         self, source: Host, host: Any, port: Any, family: int = 0, kind: int = 0, proto: int = 0
     ) -> list[tuple[Any, ...]]:
-        """As ``socket.getaddrinfo``, without a query to a server."""
+        """Resolve a host and port like ``socket.getaddrinfo``, but only among the simulated hosts."""
         name = host.decode("ascii") if isinstance(host, bytes) else host
         if family not in (0, socket.AF_INET):
             raise socket.gaierror(socket.EAI_ADDRFAMILY, "only IPv4 is simulated")
@@ -227,7 +238,7 @@ class Network:
         sock: Any = None,
         **options: Any,
     ) -> tuple[DatagramTransport, Any]:
-        """As asyncio's. ``sock`` is a ``SimSocket`` that was bound."""
+        """Create a UDP endpoint, like asyncio's method of this name. ``sock`` may be a bound :class:`SimSocket`."""
         host = loop.host
         if sock is not None:
             local_addr, remote_addr = sock.name, sock.peer
@@ -249,7 +260,7 @@ class Network:
             self.on_drop(reason, source, target, data)
 
     def send_to(self, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes) -> None:
-        """Send a datagram to ``target``, an address of ``host``. As with UDP, there is no report of success."""
+        """Send a datagram to ``target``, an address of ``host``. As with UDP, delivery is not confirmed."""
         scheduler = self.scheduler
         if host is source:
             when = scheduler.now + self.config.loopback_latency_s
@@ -260,7 +271,7 @@ class Network:
         if not link.plain or self.latency is not None:
             self._send_over(link, host, source, name, target, data)
         elif not scheduler.dead:
-            # Most messages of a simulation come here. So this is Host.departs_at and Scheduler.at without their calls.
+            # Most messages take this path, so Host.departs_at and Scheduler.at are inlined here.
             now = scheduler.now
             departs = source.nic_free_at if source.nic_free_at > now else now
             source.nic_free_at = departs = departs + len(data) / self.config.bandwidth_bytes_per_s
@@ -271,7 +282,7 @@ class Network:
     def _send_over(
         self, link: Link, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes
     ) -> None:
-        """Over a link that may lose, double or reorder datagrams, or with the latencies of a study."""
+        """Send a datagram on the slow path, which applies loss, duplication, reordering and user-defined latencies."""
         scheduler, rng = self.scheduler, source.rng
         if link.cut or (link.loss and rng.random() < link.loss):
             self.dropped("cut" if link.cut else "loss", source.index, host.index, data)
@@ -287,17 +298,17 @@ class Network:
             scheduler.at(departs + self._datagram_s(link, source, host, data), self._arrive, packet)
 
     def waiting(self, port: int) -> list[tuple[Host, Host, bytes]]:
-        """Datagrams to this port that are under way, in the order of their arrival."""
+        """Return (source, target, data) for each datagram in flight to ``port``, in order of arrival."""
         packets = self.scheduler.waiting_for(self._arrive) + (self.ties.waiting() if self.ties is not None else [])
         return [(source, host, data) for source, host, _, _, target, data in packets if target[1] == port]
 
     def draw_s(self, link: Link, source: Host, target: Host, data: bytes = b"") -> float:
-        """How long a packet takes on its way from one host to another."""
+        """Sample the latency of one packet from ``source`` to ``target``, in seconds."""
         if self.latency is None or CLIENT in (source.name, target.name):
             return link.draw_s(source.rng)
         try:
             latency_s = self.latency(source.rng, source.name, target.name, lambda: self._value_of(data))
-        except Exception as error:  # the study's mistake, not the node's
+        except Exception as error:  # a bug in the user's latency function, so fail the run and not the node
             self.scheduler.fail(error)
             return 0.0
         return latency_s + link.draw_fault_s(source.rng)
@@ -316,7 +327,7 @@ class Network:
     def _arrive(self, packet: tuple[Host, Host, Link | None, SocketAddress, SocketAddress, bytes]) -> None:
         source, host, link, name, target, data = packet
         links, default, address = self.links, self.links.default, host.address
-        if link is None:  # it was sent by this host
+        if link is None:  # a loopback datagram
             if target[0] == address:
                 name = (address, name[1])
             else:
@@ -338,10 +349,10 @@ class Network:
             trace.messages += 1
         endpoint.receive(data, name)
 
-    # -- faults, by the names of nodes
+    # -- network faults, addressed by node name
 
     def cut(self, sources: Iterable[str], targets: Iterable[str]) -> None:
-        """Lose everything from each of the sources to each of the targets: one way."""
+        """Drop all packets from each of the sources to each of the targets. The opposite direction is not affected."""
         targets = list(targets)
         for source in sources:
             for target in targets:
@@ -349,7 +360,7 @@ class Network:
                     self.links.set(source, target, cut=True)
 
     def partition(self, *groups: Iterable[str]) -> None:
-        """Cut every connection between different groups, both ways. Hosts that are in no group reach everybody."""
+        """Cut all links between different groups, in both directions. Hosts that are in no group reach every host."""
         sides = [list(group) for group in groups]
         for i, side in enumerate(sides):
             for other in sides[i + 1 :]:
@@ -357,11 +368,11 @@ class Network:
                 self.cut(other, side)
 
     def heal(self) -> None:
-        """Put every link back to the default."""
+        """Reset every link to the default, which removes all network faults."""
         self.links.clear()
 
     def reset(self, one: str, other: str) -> int:
-        """Reset every connection between two nodes, seen by both; returns how many there were."""
+        """Reset both ends of every TCP connection between two nodes, and return the number of connections."""
         count = 0
         for stream in list(self.hosts[one].streams):
             peer = stream.outgoing.target
@@ -373,14 +384,14 @@ class Network:
         return count
 
     def process_died(self, host: Host) -> None:
-        """A process was killed: the kernel closes its sockets."""
+        """Close all sockets and connections of a host whose process has died, as its kernel would."""
         host.sockets.clear()
         for stream in list(host.streams):
             stream.process_died()
         host.streams.clear()
 
     def power_cut(self, host: Host) -> None:
-        """The machine lost power: its peers get no message and must detect the failure."""
+        """Take a host down without closing its connections. Its peers are not notified and must detect the failure."""
         host.down = True
         host.sockets.clear()
         for stream in list(host.streams):
@@ -389,7 +400,7 @@ class Network:
 
 
 class DatagramTransport(asyncio.DatagramTransport):
-    """A UDP socket of a node."""
+    """The asyncio transport of a simulated UDP socket, with a bounded receive buffer."""
 
     def __init__(self, loop: SimLoop, host: Host, remote: SocketAddress | None) -> None:
         super().__init__()
@@ -409,13 +420,14 @@ class DatagramTransport(asyncio.DatagramTransport):
         self._extra = {"sockname": self._name, "peername": self._remote, "socket": described}
 
     def sendto(self, data: Any, addr: Any = None) -> None:
-        """Send a datagram; one that is too large is reported to ``error_received``, as by asyncio."""
+        """Send a datagram. As in asyncio, an oversized one is reported to the protocol's ``error_received``."""
         if self._closing or self._loop.dead:
             return
         target = addr if addr is not None else self._remote
         if target is None:
             raise ValueError("sendto() needs an address: this endpoint is not connected to one")
-        if not isinstance(data, bytes):  # an endpoint's packets are more than their bytes: see gostore.sim.packets
+        # do not copy subclasses of bytes, which carry the parsed packet (see gostore.sim.packets)
+        if not isinstance(data, bytes):
             data = bytes(data)
         size = len(data)
         if size > DATAGRAM_BYTES_MAX:
@@ -431,12 +443,12 @@ class DatagramTransport(asyncio.DatagramTransport):
             net.send_to(host, self._host, self._name, target, data)
 
     def has_room(self, data: bytes) -> bool:
-        """Whether the receive buffer takes another datagram; an empty one takes any."""
+        """Return whether ``data`` fits in the receive buffer. The network skips this check if the buffer is empty."""
         size = self.queued_bytes + len(data) + DATAGRAM_OVERHEAD_BYTES
         return size <= self._host.net.config.receive_buffer_bytes
 
     def receive(self, data: bytes, source: SocketAddress) -> None:
-        """A datagram has arrived."""
+        """Put an arriving datagram into the receive buffer and schedule its delivery to the protocol."""
         if self._remote is not None and source != self._remote:
             return  # a connected socket only receives from its peer
         size = len(data)

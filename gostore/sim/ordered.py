@@ -1,7 +1,7 @@
-"""Ordered, reliable channels between simulated hosts, for protocols that assume them.
+"""Reliable FIFO channels between simulated hosts, for protocols that assume them.
 
-What a link does to datagrams only delays these: a lost one is sent again after ``NetConfig.retransmit_s``, and a cut
-holds up all that follows. A message whose receiver is dead when it arrives is gone, as with a connection that breaks.
+Link faults only delay these messages: a lost message is retransmitted after ``NetConfig.retransmit_s``, and a cut link
+holds up the whole queue. A message is lost only if its receiver is down when it arrives, as with a broken connection.
 """
 
 from __future__ import annotations
@@ -14,7 +14,10 @@ from gostore.sim.ties import Ties
 
 
 class Channels:
-    """One queue for each direction between two hosts. ``deliver(target, source, data)`` hands a message over."""
+    """Reliable FIFO channels, with one queue per ordered pair of hosts.
+
+    ``deliver(target, source, data)`` is called for each message that arrives.
+    """
 
     own = False
 
@@ -39,12 +42,12 @@ class Channels:
             self._ties.add(arrives, arrives, (source, target))
 
     def waiting(self) -> list[tuple[Host, Host, bytes]]:
-        """What was sent and has not arrived, in order."""
+        """Return (source, target, data) for each message in flight, in sending order within each channel."""
         hosts = self._net.hosts
         return [(hosts[a], hosts[b], data) for (a, b), queue in self._queues.items() for _, data in queue]
 
     def _arrive(self, pair: tuple[Host, Host]) -> None:
-        """The first message of a queue is due. If the link is cut, try again later."""
+        """Deliver the first message of a channel, which is now due. If the link is cut, try again later."""
         source, target = pair
         net, now = self._net, self._net.scheduler.now
         queue = self._queues[source.name, target.name]

@@ -1,14 +1,14 @@
-"""Packets between the endpoints of one process: nobody else reads them, so they are neither parsed nor decrypted.
+"""A fast packet codec for simulated nodes, which skips parsing and decryption because all endpoints share a process.
 
-A simulated node seals its datagrams with :class:`SharedCodec`. What travels is :class:`Enclosed`: as many bytes as the
-packet has, and beside them what a receiver with the same secret finds in them. What comes over a stream, which cuts it
-in pieces, and from anything but an endpoint is taken apart as in a real cluster.
+A simulated node encodes its datagrams with :class:`SharedCodec`. The result is an :class:`Enclosed`: a bytes object
+with the size of the real packet, which also carries the parsed packet for a receiver that has the same secret. Data
+that arrives over a TCP stream (which may split it), or from anything but an endpoint, is parsed as in a real cluster.
 
 Packets are encrypted only if the trace is hashed (:class:`~gostore.sim.trace.Trace`), because the hash covers their
 bytes. Otherwise a datagram consists of zeros, and a stream is not encrypted (:class:`_Plain`).
 
-What arrives is independent of what the sender keeps: a frame consists of bytes and numbers. Only requests are changed
-after they were sent, to send them again, and those are copied.
+Sender and receiver can share a frame safely, because it consists of bytes and numbers. Only request frames are modified
+after sending, for retransmission, so those are copied.
 """
 
 from __future__ import annotations
@@ -22,14 +22,17 @@ from gostore.comm.wire import REQUEST, TAG_SIZE_BYTES, Frame, Identity, Packet, 
 
 
 class Enclosed(bytes):
-    """A datagram with its content, for endpoints that have the cluster's id and the secret."""
+    """The bytes of a datagram together with its parsed packet, so that the receiver does not have to decode them.
+
+    A receiver accepts the packet only if it has the same cluster id and secret.
+    """
 
     content: tuple[bytes, bytes, Packet]
-    """The cluster's id, the secret, and the packet."""
+    """The sender's cluster id, the sender's secret, and the parsed packet."""
 
 
 class _Plain:
-    """In place of a cipher: the content as it is, and a tag that only depends on the key."""
+    """A null cipher. It leaves the plaintext unchanged and appends a tag that depends only on the key."""
 
     def __init__(self, head: bytes, secret: bytes) -> None:
         self.made_of = head, secret
@@ -40,7 +43,10 @@ class _Plain:
 
 
 class SharedCodec(Codec):
-    """The packets of one endpoint in a simulated world. ``encrypts``: whether anybody reads their bytes."""
+    """The packet codec of a simulated endpoint. It passes parsed packets to the receiver along with the bytes.
+
+    ``encrypts`` enables real encoding and encryption, which is needed only if the trace hashes the bytes.
+    """
 
     def __init__(self, *arguments: Any, encrypts: bool, **options: Any) -> None:
         self._encrypts = encrypts
@@ -55,7 +61,7 @@ class SharedCodec(Codec):
         if type(key) is _Plain:
             if sealed[-TAG_SIZE_BYTES:] == key.tag:
                 return sealed[:-TAG_SIZE_BYTES]
-            key = super()._key(*key.made_of)  # its sender encrypts, or has another secret
+            key = super()._key(*key.made_of)  # the sender uses real encryption, or a different secret
         return super()._decrypt(key, nonce, sealed)
 
     def enclose(self, frame: Frame) -> Frame:
@@ -91,12 +97,12 @@ class SharedCodec(Codec):
     def open(self, packet: bytes | memoryview) -> Packet:
         if not isinstance(packet, Enclosed):
             return super().open(packet)
-        cluster_id, secret, found = packet.content
+        cluster_id, secret, parsed = packet.content
         if cluster_id != self._cluster_id:
             raise ProtocolError("foreign")
         if secret != self._secrets[0]:
             if secret not in self._secrets:
                 raise ProtocolError("tag")
-            found = copy(found)
-            found.dialect = self._secrets.index(secret)
-        return found
+            parsed = copy(parsed)
+            parsed.dialect = self._secrets.index(secret)
+        return parsed

@@ -1,4 +1,4 @@
-"""One node of a simulated protocol cluster: its process, and how its messages get to others."""
+"""The process of one node in a simulated protocol cluster, and its connection to the simulated network."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _pack: Final = msgpack.Packer(autoreset=True).pack
 
 @dataclass(slots=True, eq=False)
 class Place:
-    """The state of one node that outlives its restarts."""
+    """The cluster's record of one protocol node. It is kept across the node's restarts."""
 
     name: str
     program: Runnable
@@ -48,50 +48,60 @@ class Place:
     figures: Figures = field(default_factory=Figures)
     driver: Driver | None = None
     failed_app: Any = None
-    """The user's object, if an exception in it has ended the node."""
+    """The instance of the user's class, if it crashed the node by raising an exception."""
     raised: TracebackType | None = None
-    """Where this exception came from. What follows from it leads there, so that `%debug` opens the line at fault."""
+    """The traceback of the exception that crashed the node.
+
+    Errors that result from the crash reuse it, so that ``%debug`` opens the faulty line.
+    """
     wire: NodeWire | None = None
     started: asyncio.Event = field(default_factory=asyncio.Event)
-    """The present start has succeeded or failed."""
+    """Set when the node's current start has succeeded or failed."""
 
 
 class Names:
-    """Those of all nodes at one time. The nodes share ``known``, as ten thousand sets of them would take gigabytes."""
+    """A snapshot of the names of all nodes in a cluster.
+
+    All nodes share the set ``known``, because ten thousand copies of it would take gigabytes.
+    """
 
     def __init__(self, names: Iterable[str]) -> None:
         self._all = tuple(names)
-        self._place = {name: place for place, name in enumerate(self._all)}
+        self._index_by_name = {name: index for index, name in enumerate(self._all)}
         self.known = set(self._all)
 
     def besides(self, name: str) -> tuple[str, ...]:
-        """All others, in order."""
-        return besides(self._all, self._place, name)
+        """Return the names of all nodes except ``name``, in order."""
+        return besides(self._all, self._index_by_name, name)
 
 
 class Carrier(Protocol):
-    """Brings messages from one machine to another with :func:`deliver`, in an order of its own.
+    """The interface of a message transport that replaces datagrams and chooses its own delivery order.
 
-    ``own``: also those that a node sends to itself.
+    A carrier hands each message to its receiver with :func:`deliver`. If ``own`` is true, it also carries the messages
+    that a node sends to itself.
     """
 
     own: bool
 
     def send(self, source: Host, target: Host, data: bytes) -> None: ...
     def waiting(self) -> list[tuple[Host, Host, bytes]]:
-        """What was sent and has not arrived."""
+        """Return (source, target, data) for each message in flight."""
         ...
 
 
 @dataclass(slots=True)
 class Mail:
-    """How messages travel. ``carrier``: takes them instead of the datagrams of the simulated network."""
+    """The message transport that all nodes of a cluster use: ``carrier``, or simulated datagrams if that is None."""
 
     carrier: Carrier | None
 
 
 class _Events(Events, Postmark):
-    """Those of one node, which only the journal collects. Messages are stamped and noted in one step."""
+    """The event bus of one protocol node, whose only subscriber is the journal.
+
+    For speed, it timestamps a message and records the message's event in one step.
+    """
 
     __slots__ = ("_clock", "_env", "_journal", "_scheduler")
 
@@ -121,14 +131,14 @@ class _Events(Events, Postmark):
 
 
 class Process:
-    """What runs on a machine: a coroutine function for :meth:`World.add_node`, and the wire of its driver."""
+    """The main coroutine function of a protocol node, for :meth:`World.add_node`. It starts a new :class:`NodeWire`."""
 
     def __init__(self, cluster: weakref.ref[SimProtocolCluster], place: Place) -> None:
         self._cluster = cluster
         self._place = place
 
     async def __call__(self, node: SimNode) -> None:
-        # It ends at once: what happens from then on are callbacks, and a world without tasks is quickly closed.
+        # Return immediately. From here on the node runs in callbacks, and a simulation without tasks closes faster.
         if (cluster := self._cluster()) is not None:
             cluster.wire_of(self._place, node).start()
 
@@ -137,16 +147,16 @@ Parts = tuple[int, int, float, str, bytes]
 
 
 class Letter(bytes):
-    """A message in the simulated network. Its parts are kept beside the bytes, so the receiver does not unpack them.
+    """The bytes of a protocol message together with its decoded fields, so that the receiver need not unpack them.
 
-    ``parts``: the sender's number of the message, its stamp, when it was sent, its label and its packed value.
+    ``parts`` holds the sender's message number, the timestamp, the send time, the label and the packed value.
     """
 
     parts: Parts
 
 
 class NodeWire:
-    """One start of one node, on its machine; also its socket in the simulated network."""
+    """Connects the driver of one incarnation of a protocol node to the simulator, and acts as its UDP socket."""
 
     def __init__(self, cluster: SimProtocolCluster, place: Place, node: SimNode) -> None:
         self._cluster = weakref.proxy(cluster)
@@ -157,7 +167,7 @@ class NodeWire:
         self._loop = node.loop
         self._net = node.host.net
         self._context = Context()
-        """Runs once for each of them."""
+        """The ``contextvars`` context that this node's timer and message callbacks share."""
         self.queued_bytes = 0
         self.faults = node.host.net.links.special
         self._scheduler = scheduler = self._net.scheduler
@@ -176,7 +186,7 @@ class NodeWire:
         )  # fmt: skip
 
     def watch(self) -> None:
-        """Report each callback to the cluster, until it asks for no more."""
+        """Call the cluster's ``after_callback`` after each callback of this node, until it returns False."""
         self._driver.after_callback = self._after_callback
 
     def _after_callback(self) -> None:
@@ -194,11 +204,11 @@ class NodeWire:
         self._place.started.set()
 
     def take_request(self, number: int, operation: int, kind: str, args: tuple[Any, ...], data: bytes) -> None:
-        """``data``: the arguments as they travel."""
+        """Pass a client's request to the driver. ``data`` is the serialized form of ``args``, for the input log."""
         self._noted.asked = operation, data
         self._driver.on_request(number, operation, kind, args)
 
-    # the driver's wire
+    # called by the driver
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
         host, source = self._net.hosts.get(to), self._host
@@ -233,11 +243,11 @@ class NodeWire:
     def failed(self, error: BaseException) -> None:
         scheduler = self._net.scheduler
         if isinstance(error, DeterminismError) and scheduler.failure is error:
-            scheduler.failure = None  # an error of the user's class: its node ends, and the run continues
+            scheduler.failure = None  # the bug is in the user's class, so only its node crashes and the run continues
         self._node.stop_process()
         self._cluster._ended(self._place, Life.CRASHED, error)
 
-    # the network's socket
+    # called by the network
 
     def has_room(self, data: bytes) -> bool:
         size = self.queued_bytes + len(data) + DATAGRAM_OVERHEAD_BYTES
@@ -246,7 +256,7 @@ class NodeWire:
     def receive(self, data: Letter, source: SocketAddress) -> None:
         size = len(data) + DATAGRAM_OVERHEAD_BYTES
         self.queued_bytes += size
-        # Each has a callback of its own: an interrupt of the program loses at most the message that it meets.
+        # Use one callback per message, so that an interrupt (Ctrl-C) loses at most the message being handled.
         self._loop.post(PlainHandle((self._take, data.parts, source, size), self._context))
 
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
@@ -257,7 +267,10 @@ class NodeWire:
         self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)
 
     def _on_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """A callback has left so little memory that delivering a message or the like fails."""
+        """Handle an uncaught error of the event loop. A ``MemoryError`` crashes the node; other errors are logged.
+
+        A user's callback can leave so little memory that the simulator's own work, such as delivering a message, fails.
+        """
         if isinstance(error := context.get("exception"), MemoryError):
             self._driver.fail(error)
         else:
@@ -265,7 +278,7 @@ class NodeWire:
 
 
 def deliver(target: Host, source: Host, data: bytes) -> None:
-    """A message has arrived from a :class:`Carrier`; a node that is down does not get it."""
+    """Deliver a message from a :class:`Carrier` to the node on ``target``. Drop it if that node is down."""
     process = target.sockets.get((socket.SOCK_DGRAM, target.address, PORT))
     if process is not None:
         process.receive(data, (source.address, PORT))

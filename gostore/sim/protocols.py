@@ -1,8 +1,8 @@
-"""Protocol clusters in the simulated world: the user's class on every machine, and nothing else.
+"""Simulated protocol clusters, in which every machine runs only the user's protocol class.
 
-There is no endpoint and no store, so that a seed takes milliseconds. A message is one datagram of the simulated
-network (``channels="lossy"``) or one place in an ordered queue (``"fifo"``); requests of clients are handed over with a
-link's latency and are never lost, as those of a live cluster are repeated until they arrive.
+There is no RPC endpoint and no store, so a run takes milliseconds. A message is either one datagram of the simulated
+network (``channels="lossy"``) or one entry in a FIFO queue (``"fifo"``). Client requests are delayed by the link's
+latency but never lost, because the clients of a real cluster retransmit them until they arrive.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ from gostore.usercode.modules import on_shared
 
 NODES_MAX: Final = 10_000
 NOTED_MAX: Final = 100_000
-"""Callbacks of a simulation that are noted for a recording. Each takes some 200 bytes."""
+"""A simulation stops logging inputs for a recording after this many callbacks. Each takes about 200 bytes."""
 NOTED_NODES_MAX: Final = 100
-"""Simulations of more nodes are not noted."""
+"""A simulation with more nodes than this does not log inputs, so it cannot produce a recording."""
 
 
 @dataclass(slots=True, eq=False)
 class Asked:
-    """A request under way."""
+    """A client request in flight, with the future that receives its reply."""
 
     node: str
     kind: str
@@ -65,7 +65,7 @@ class Asked:
 
 
 class _Runner(SimRunner):
-    """Limits the memory and processor time of the nodes, as they share this process with other code."""
+    """A runner that limits the nodes' memory and CPU time, because they share this process with other code."""
 
     def __init__(self, bounds: Bounds, world: World, **limits: Any) -> None:
         super().__init__(world, **limits)
@@ -103,21 +103,22 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._last_request = 0
         self._attributes = Attributes(self.events.attributes)
         self._shown = True
-        """Whether this run may be shown or repeated: see :meth:`forgo_notes`."""
+        """Whether this run keeps the data for diagrams and recordings. :meth:`forgo_notes` turns that off."""
         self.misses_notes = False
-        """Whether its recording was asked for all the same."""
+        """Whether a recording was requested even though :meth:`forgo_notes` had disabled it."""
         self._notes: list[tuple[str, Remembered]] = []
         self._noting = nodes <= NOTED_NODES_MAX
-        """Whether the run is short enough for a recording."""
+        """Whether inputs are still being logged for a recording. Logging stops if the run is too large or too long."""
         world.scheduler.on_collect = weakly(self._limit_memory)
         self.unsaved = 0
-        """How often a node has ended before a value was saved."""
+        """The number of times that a node was killed while it was still saving a value."""
         self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
         self.faults = ProtocolFaults(cast(Any, self))
         self.mail = Mail(Channels(world.net, deliver) if channels == "fifo" else None)
         for name in names_of(program, nodes):
             self._add_place(name, others.get(name, program))
-        # A program's services run on machines of their own, and are no nodes: no fault strikes them.
+        # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
+        # them.
         self._places |= {name: Place(name, service) for name, service in beside(program).items()}
         self._names = Names(self._places)
         if unknown := [node for node in others if node not in self.nodes]:
@@ -127,17 +128,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self._places[name]
 
     def wire_of(self, place: Place, node: SimNode) -> NodeWire:
-        """What runs on a machine that has been started."""
+        """Create the :class:`NodeWire` for a node whose machine has just started."""
         return NodeWire(self, place, node)
 
     def step_within(self, context: Callable[[], AbstractContextManager[None]]) -> None:
-        """Enter ``context()`` whenever the world steps. No thread or process starts meanwhile."""
+        """Enter ``context()`` whenever the simulation advances. No thread or process starts inside that context."""
         self._sim_runner.around = context
 
     def _add_place(self, name: str, program: Runnable) -> Place:
-        place = self._places[name] = Place(name, program)
+        record = self._places[name] = Place(name, program)
         self.nodes.add(NodeHandle(self, self._runner, name))
-        return place
+        return record
 
     # start and stop
 
@@ -145,43 +146,43 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         scheduler = self.sim.scheduler
         self._record_faults(self.sim.client().env, lambda: scheduler.now)
         self.sim.net.on_drop = weakly(self._on_drop)
-        for place in self._places.values():
-            self._power_on(place)
+        for record in self._places.values():
+            self._power_on(record)
         await self._wait_started(list(self._places.values()))
 
-    def _power_on(self, place: Place) -> None:
-        place.life = Life.STARTING
-        place.driver = None
-        place.started.clear()
-        if place.name in self.sim.nodes:
-            self.sim.restart(place.name)
+    def _power_on(self, record: Place) -> None:
+        record.life = Life.STARTING
+        record.driver = None
+        record.started.clear()
+        if record.name in self.sim.nodes:
+            self.sim.restart(record.name)
         else:
-            self.sim.add_node(place.name, Process(weakref.ref(self), place))
+            self.sim.add_node(record.name, Process(weakref.ref(self), record))
 
-    async def _wait_started(self, places: list[Place]) -> None:
-        """Until each has run its ``on_start``. Raises :class:`PolicyError` when that fails."""
-        for place in places:
-            await place.started.wait()
-            if place.life is Life.CRASHED:
-                raise PolicyError(self._failure_of(place.name) or f"{place.name} did not start").with_traceback(
-                    place.raised
+    async def _wait_started(self, records: list[Place]) -> None:
+        """Wait until each of the nodes has run its ``on_start``. Raises :class:`PolicyError` if one of them fails."""
+        for record in records:
+            await record.started.wait()
+            if record.life is Life.CRASHED:
+                raise PolicyError(self._failure_of(record.name) or f"{record.name} did not start").with_traceback(
+                    record.raised
                 )
 
     async def _shut_down(self) -> None:
-        for place in self._places.values():
-            if place.life.alive:
-                place.life = Life.STOPPED
+        for record in self._places.values():
+            if record.life.alive:
+                record.life = Life.STOPPED
         for end in self._programs_end:
             end()
-        # No node runs any more; the world is closed as soon as it has stopped stepping.
+        # All nodes have stopped. Close the simulation when its current step is over.
         self._sim_runner.over = True
 
     # nodes
 
     def _meet(self) -> None:
-        for place in self._places.values():
-            if place.driver is not None:
-                place.driver.meet(self._names.besides(place.name))
+        for record in self._places.values():
+            if record.driver is not None:
+                record.driver.meet(self._names.besides(record.name))
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         if settings:
@@ -191,11 +192,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         number = len(self._places) + 1
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
-        place = self._add_place(name, self._program)
+        record = self._add_place(name, self._program)
         self._names = Names(self._places)
-        self._power_on(place)
+        self._power_on(record)
         self._meet()
-        await self._wait_started([place])
+        await self._wait_started([record])
         return name
 
     async def _remove_node(self, name: str) -> None:
@@ -212,48 +213,52 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         super()._kill_node(name, power=power)
         self._ended(self._places[name], Life.KILLED)
 
-    def _ended(self, place: Place, life: Life, error: BaseException | None = None) -> None:
-        """The process has ended: fail the requests that wait for its answers. ``error``: what its class raised."""
-        if place.driver is not None:
-            place.driver.end()
-            place.failed_app = place.driver.core.app if error is not None and hasattr(place.driver, "core") else None
-        place.life, place.driver = life, None
-        if error is not None and not isinstance(error, MemoryError):  # whose frames hold what the others need
-            place.raised = error.__traceback__
+    def _ended(self, record: Place, life: Life, error: BaseException | None = None) -> None:
+        """Record that a node's process has ended, and fail the requests that are waiting for its reply.
+
+        ``error`` is the exception that the user's class raised, if any.
+        """
+        if record.driver is not None:
+            record.driver.end()
+            record.failed_app = record.driver.core.app if error is not None and hasattr(record.driver, "core") else None
+        record.life, record.driver = life, None
+        # its frames would retain memory that the other nodes need
+        if error is not None and not isinstance(error, MemoryError):
+            record.raised = error.__traceback__
             leave_to_debugger(error)
-        for number, asked in list(self._asked.items()):
-            if asked.node == place.name:
+        for number, request in list(self._asked.items()):
+            if request.node == record.name:
                 del self._asked[number]
-                why = self._failure_of(place.name) if life is Life.CRASHED else f"{place.name} was killed"
-                told = Unavailable(f"no answer to {asked.kind}: {why}", definite=False)
-                self._settle(asked, told if error is None else told.with_traceback(place.raised))
+                why = self._failure_of(record.name) if life is Life.CRASHED else f"{record.name} was killed"
+                failure = Unavailable(f"no answer to {request.kind}: {why}", definite=False)
+                self._settle(request, failure if error is None else failure.with_traceback(record.raised))
 
     async def _restart_node(self, name: str) -> None:
-        place = self._places[name]
-        if place.life.alive:
+        record = self._places[name]
+        if record.life.alive:
             self._kill_node(name)
-        self._power_on(place)
-        await self._wait_started([place])
+        self._power_on(record)
+        await self._wait_started([record])
 
     # requests
 
     async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
-        place = self._places[node]
-        if not place.life.alive:
-            told = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
-            raise told.with_traceback(place.raised if place.life is Life.CRASHED else None)
+        record = self._places[node]
+        if not record.life.alive:
+            failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
+            raise failure.with_traceback(record.raised if record.life is Life.CRASHED else None)
         try:
             data = pack(list(args))
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         self._last_request = number = self._last_request + 1
-        asked = Asked(node, kind, operation, data, asyncio.get_running_loop().create_future())
-        self._asked[number] = asked
+        request = Asked(node, kind, operation, data, asyncio.get_running_loop().create_future())
+        self._asked[number] = request
         self.sim.trace.add(self.sim.now, f"ask {node} {kind}")
         self.sim.scheduler.after(self._latency_s(node), self._arrive, number)
         try:
             async with asyncio.timeout(timeout_s):
-                ok, answer = await asked.answer
+                ok, answer = await request.answer
         except TimeoutError:
             raise self._unanswered(node, kind, timeout_s) from None
         finally:
@@ -265,35 +270,36 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self.sim.net.links.get(client.name, node).draw_s(client.host.rng)
 
     def _arrive(self, number: int) -> None:
-        asked = self._asked.get(number)
-        place = self._places.get(asked.node) if asked is not None else None
-        if asked is None or place is None or place.driver is None or place.wire is None:
+        request = self._asked.get(number)
+        record = self._places.get(request.node) if request is not None else None
+        if request is None or record is None or record.driver is None or record.wire is None:
             return  # the request has failed already, or the client has given up
-        args = tuple(unpack(asked.args))
-        self._post(place.name, place.wire.take_request, number, asked.operation, asked.kind, args, asked.args)
+        args = tuple(unpack(request.args))
+        self._post(record.name, record.wire.take_request, number, request.operation, request.kind, args, request.args)
 
     def _post(self, node: str, function: Callable[..., None], *args: Any) -> None:
         self.sim.node(node).loop.post(SimHandle((function, *args), Context()))
 
     async def perform(self, schedule: Schedule) -> None:
-        """Let requests and faults happen at their times, such as ``found.schedule`` of :func:`gostore.explore`.
+        """Send the requests and inject the faults of a schedule, each at its time.
 
-        A request without an answer is no error. At the end everything is healed. Raises :class:`BadRequest`.
+        An example is ``found.schedule`` from :func:`gostore.explore`. A request that gets no reply is not an error. All
+        faults are healed at the end. Raises :class:`BadRequest` for an invalid schedule.
         """
         await perform(self, read_schedule(schedule))
 
     perform_sync = sync_twin(perform)
 
     def fire(self, node: str, timer: Hashable) -> None:
-        """A timer of a node expires now."""
+        """Make the timer ``timer`` of a node expire now. Does nothing if the node is down."""
         driver = self._places[node].driver
         if driver is not None:
             self._post(node, driver.fire, timer)
 
     def _on_reply(self, node: str, number: int, ok: bool, data: bytes) -> None:
-        asked = self._asked.get(number)
-        if asked is not None:
-            self.sim.scheduler.after(self._latency_s(node), lambda _: self._settle(asked, (ok, data)))
+        request = self._asked.get(number)
+        if request is not None:
+            self.sim.scheduler.after(self._latency_s(node), lambda _: self._settle(request, (ok, data)))
 
     def _settle(self, asked: Asked, answer: tuple[bool, bytes] | GoStoreError) -> None:
         def settle() -> None:
@@ -309,7 +315,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # recording
 
     def noted(self, place: Place, life: int) -> Noted:
-        """The program of a node that starts, which notes what it is given."""
+        """Wrap the program of a starting node so that its inputs are logged. ``life`` is the node's incarnation."""
         if len(self._places) > NOTED_NODES_MAX:
             self._stop_noting()
         notes = Remembered(life, active=self._noting)
@@ -318,7 +324,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return Noted(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
     def forgo_notes(self) -> None:
-        """Note nothing for a recording, and no attributes for pictures. The run is the same, and faster."""
+        """Stop logging inputs for a recording and attributes for diagrams. The run stays the same, but is faster."""
         self._shown = False
         self._stop_noting()
 
@@ -334,110 +340,117 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._notes.clear()
 
     async def recording(self) -> Recording:
-        """See :meth:`~gostore.testbed.protocols.ProtocolCluster.recording`.
+        """Return a recording of this run; see :meth:`~gostore.testbed.protocols.ProtocolCluster.recording`.
 
-        Raises :class:`NotSupported` for a long run.
+        Raises :class:`NotSupported` if the run is too large or too long, or after :meth:`forgo_notes`.
         """
         if not self._shown:
             self.misses_notes = True
-            raise NotSupported("this simulation takes no notes: repeat it without forgo_notes()")
+            raise NotSupported("this simulation keeps no input log; run it again without forgo_notes()")
         if not self._noting:
             raise NotSupported(
                 f"a simulation is recorded up to {NOTED_NODES_MAX} nodes and {NOTED_MAX:,} callbacks, and this one has "
-                f"more: repeat it from its seed, gs.simulate(..., seed={self.seed!r})"
+                f"more: reproduce it from its seed, gs.simulate(..., seed={self.seed!r})"
             )
         attributes = {name: dict(attributes_of(app)) for name, app in self.apps().items()}
-        sources = {name: place.program.source for name, place in self._places.items()}
+        sources = {name: record.program.source for name, record in self._places.items()}
         notes = [remembered.file(name) for name, remembered in self._notes]
         return recording_of(self, notes, self.sim.now, sources, attributes)
 
     def turning_point(self, check: Any = None) -> Any:
-        """When was it too late to keep this promise? ``check``: as for ``gs.check``."""
-        return load_view("repeat_run", "turning_point")(
+        """Find the step of this run after which a violation of ``check`` became unavoidable.
+
+        ``check`` is the property, in any form that ``gs.check`` accepts.
+        """
+        return picture("repeat_run", "turning_point")(
             self.run(self.recording()), self.programs(), check
         ).turning_point()
 
-    # looking
+    # inspecting nodes
 
     async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
-        found: dict[str, dict[str, Any] | GoStoreError] = {}
-        for name, place in self._places.items():
+        replies: dict[str, dict[str, Any] | GoStoreError] = {}
+        for name, record in self._places.items():
             if function == "statistics":
-                found[name] = place.figures.statistics()
-            elif place.driver is not None and place.life.answers:
-                status = found[name] = place.driver.status()
+                replies[name] = record.figures.statistics()
+            elif record.driver is not None and record.life.answers:
+                status = replies[name] = record.driver.status()
                 self._learn(name, status)
-        return found
+        return replies
 
     def apps(self) -> dict[str, Any]:
-        """The user's objects: name -> object. Read them, but do not change them.
+        """Return the instances of the user's class, by node name. Read them, but do not modify them.
 
-        Those of the running nodes, and of nodes that an exception in the class has ended.
+        The result covers the running nodes, and the nodes that crashed with an exception in the class.
         """
-        failed = {name: place.failed_app for name, place in self._places.items() if place.failed_app is not None}
+        failed = {name: record.failed_app for name, record in self._places.items() if record.failed_app is not None}
         running = self.running_apps()
         return {name: running.get(name, failed.get(name)) for name in self._places if name in running or name in failed}
 
     def running_apps(self) -> dict[str, Any]:
-        """The user's objects on the running nodes, about which an invariant speaks."""
+        """Return the instances of the user's class on the running nodes, by name. Invariants are checked on these."""
         return {
-            name: place.driver.core.app
-            for name, place in self._places.items()
-            if place.driver is not None and place.driver.core.app is not None
+            name: record.driver.core.app
+            for name, record in self._places.items()
+            if record.driver is not None and record.driver.core.app is not None
         }
 
     def drivers(self) -> dict[str, Driver]:
-        """What runs the user's object on each running node. For a search that begins at this moment."""
-        return {name: place.driver for name, place in self._places.items() if place.driver is not None}
+        """Return the driver of each running node, by name, so that model checking can start from the current state."""
+        return {name: record.driver for name, record in self._places.items() if record.driver is not None}
 
     def programs(self) -> dict[str, Runnable]:
-        """The class of each node."""
-        return {name: place.program for name, place in self._places.items()}
+        """Return the program that each node runs, by node name."""
+        return {name: record.program for name, record in self._places.items()}
 
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
-        """Messages between nodes that were sent and have not arrived: (sender, receiver, label, value)."""
+        """Return (sender, receiver, label, packed value) for each message in flight between nodes."""
         carrier = self.mail.carrier
         packets = carrier.waiting() if carrier is not None else self.sim.net.waiting(PORT)
-        found = []
+        messages = []
         for source, target, packet in packets:
             _, _, _, label, data = cast(Letter, packet).parts
-            found.append((source.name, target.name, label, data))
-        return found
+            messages.append((source.name, target.name, label, data))
+        return messages
 
     @property
     def asked(self) -> int:
-        """How many requests clients have made so far."""
+        """The number of requests that clients have made so far."""
         return self._last_request
 
     def open_requests(self) -> dict[int, int]:
-        """Requests whose clients wait: the number that the node has for each -> its operation in the history."""
-        return {number: asked.operation for number, asked in self._asked.items()}
+        """Map the number of each request that still awaits a reply to the number of its operation in the history."""
+        return {number: request.operation for number, request in self._asked.items()}
 
     def always(self, function: Callable[[Mapping[str, Any]], object]) -> None:
-        """Call ``function(apps)`` after every callback of a node, to check an invariant.
+        """Check an invariant by calling ``function(apps)`` after every callback of a node.
 
-        It returns what is wrong, or None, as for ``gs.check``. That, or an exception, stops the run,
-        and is raised there.
+        As for ``gs.check``, the function returns a description of the violation, or None. A violation or an exception
+        stops the run, and is raised by the call that was advancing the simulation.
         """
         self._watchers.append(function)
-        for place in self._places.values():
-            if place.wire is not None:
-                place.wire.watch()
+        for record in self._places.values():
+            if record.wire is not None:
+                record.wire.watch()
 
     def after_callback(self, node: str, app: Any, seq: int) -> bool:
-        """``seq``: of the node's latest event. Returns whether to call it after the next callback, too."""
+        """Record a node's attributes and check the invariants after one of its callbacks.
+
+        ``seq`` is the sequence number of the node's latest event. Return whether to call this method after the next
+        callback too.
+        """
         if noting := self._shown and not self._attributes.full:
             self._attributes.note(node, app, self.sim.now, seq)
         if self._watchers:
-            self._look_on()
+            self._check_invariants()
         return noting or bool(self._watchers)
 
-    def _look_on(self) -> None:
+    def _check_invariants(self) -> None:
         apps = self.running_apps()
         for watcher in self._watchers:
             try:
-                if wrong := broken(watcher, apps):
-                    raise BrokenInvariant(wrong)
+                if violation := broken(watcher, apps):
+                    raise BrokenInvariant(violation)
             except Exception as error:
                 error.add_note(f"at {self.sim.now:.6f} s of the run with seed {self.sim.scheduler.seed!r}")
                 self.sim.scheduler.fail(error)
@@ -450,7 +463,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             "drop", cause=(sender, -number), peer=hosts[target - 1].name, reason=reason, bytes=len(data)
         )
 
-    # what a testbed asks
+    # queries of the testbed
 
     def why_ended(self, name: str) -> str:
         if self.life_of(name) is Life.CRASHED:
@@ -459,7 +472,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
 
 def _forgive(error: Exception) -> None:
-    """The run continues after this error, as it was handled."""
+    """Withdraw ``error`` as the failure of the current simulation, because it was handled. The run then continues."""
     scheduler = guard.world_of_thread()
     if scheduler is not None and scheduler.failure is error:
         scheduler.failure = None

@@ -1,10 +1,11 @@
-"""Where the handles of a simulated cluster run: on a client's machine in the world, while the caller waits.
+"""Runs the coroutines of cluster handles on the simulated client machine, advancing the simulation while they wait.
 
-The world stands still unless a program waits for something in it. Awaiting a handle from the program around the world
-(a notebook cell, whose own loop is running) puts the coroutine on the client's loop, as a task, and steps the world
-until that task ends. Several may be awaited at once (``asyncio.gather`` in a cell): the one that is running steps
-the world for all, so they proceed side by side in virtual time. Between two slices of stepping the outer loop gets its
-turn; slices are counted in callbacks, not in real time, so that a run does not depend on the speed of the machine.
+A simulation advances only while the program waits for something in it. When the surrounding program (such as a notebook
+cell, which has its own event loop) awaits a handle, the coroutine becomes a task on the client's simulated loop, and
+the simulation runs until that task ends. Several handles may be awaited at once (``asyncio.gather`` in a cell).
+Whichever is running advances the simulation for all, so they proceed concurrently in virtual time. The simulation runs
+in slices, between which the outer loop gets a turn. Slices are measured in callbacks, not in real time, so that a run
+does not depend on the speed of the machine.
 """
 
 from __future__ import annotations
@@ -28,17 +29,23 @@ from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World
 T = TypeVar("T")
 
 SLICE_CALLBACKS: Final = 10_000
-"""Callbacks between two turns of the outer loop, about a tenth of a second. Fewer: livelier; more: faster."""
+"""Simulated callbacks between two turns of the outer event loop, about a tenth of a second of real time.
+
+A smaller value keeps the outer loop more responsive; a larger one makes the simulation faster.
+"""
 
 TURNS_AFTER_END: Final = 10
-"""Turns of the outer loop before the world goes on after an awaited task has ended: enough for a few nested awaits."""
+"""Turns that the outer event loop gets after an awaited task has ended, before the simulation continues.
+
+This is enough for the result to pass through a few nested awaits.
+"""
 
 
 class SimRunner:
-    """A :class:`~gostore.core.twins.Runner`. It does not keep the world alive; the owner of the world does.
+    """A :class:`~gostore.core.twins.Runner` that runs coroutines inside a simulation, which it references weakly.
 
-    Each run ends with a :class:`LimitError` after ``virtual_s_max`` seconds of virtual time or ``callbacks_max``
-    callbacks. An error that a harness can do something about names seed and virtual time.
+    Each run raises :class:`LimitError` after ``virtual_s_max`` seconds of virtual time or ``callbacks_max`` callbacks.
+    The seed and the virtual time are added to errors that the caller can correct.
     """
 
     def __init__(
@@ -48,15 +55,18 @@ class SimRunner:
         self._callbacks_max = callbacks_max
         self._world = weakref.ref(world)
         self._scheduler = world.scheduler
-        # Only one thread at a time steps the world; the others (a view's) wait for their turn.
+        # Only one thread at a time may advance the simulation. Others, such as that of a live view, wait for this lock.
         self._turn = threading.RLock()
         self._ended = 0
-        """How many awaited tasks have ended."""
+        """The number of awaited tasks that have ended."""
         self.over = False
-        """Set by what runs inside: close the world when the stepping is done."""
+        """Set by simulated code to have the simulation closed once the current run returns."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        """Await ``coroutine`` in the world. Raises what it raises, and :class:`SimulationError`."""
+        """Run ``coroutine`` in the simulation and return its result, yielding to the outer event loop regularly.
+
+        Raises the coroutine's exception, or :class:`SimulationError`.
+        """
         if self._inside():
             try:
                 return await coroutine
@@ -71,10 +81,10 @@ class SimRunner:
         ended = self._ended
         try:
             while not task.done():
-                # Lets other tasks of the program begin at the same virtual time.
+                # Let the program's other tasks start at the same virtual time.
                 await asyncio.sleep(0)
                 if ended != self._ended:
-                    # A waiting task got its result, and continues before any time passes in the world.
+                    # An awaited task has ended. Let its caller continue before any virtual time passes.
                     ended = self._ended
                     for _ in range(TURNS_AFTER_END):
                         await asyncio.sleep(0)
@@ -89,10 +99,13 @@ class SimRunner:
         return result
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        """Run ``coroutine`` to its end in the world. Raises what it raises, and :class:`SimulationError`."""
+        """Run ``coroutine`` to completion in the simulation and return its result, blocking the caller.
+
+        Raises the coroutine's exception, or :class:`SimulationError`.
+        """
         if self._inside():
             coroutine.close()
-            raise RuntimeError("a _sync twin was called inside the simulated world; await the coroutine instead")
+            raise RuntimeError("a _sync method was called inside the simulation; await the coroutine instead")
         task = self._begin(coroutine)
         if task is None:
             return _run_by_hand(coroutine)
@@ -113,7 +126,7 @@ class SimRunner:
         return guard.world_of_thread() is self._scheduler
 
     def _begin(self, coroutine: Coroutine[Any, Any, Any]) -> SimTask | None:
-        """The coroutine as a task of the client; None when the world is closed."""
+        """Start the coroutine as a task on the client machine. Return the task, or None if the simulation is closed."""
         world = self._world()
         if world is None or self._scheduler.dead:
             return None
@@ -128,7 +141,7 @@ class SimRunner:
         self._scheduler.halt()
 
     def _limits(self) -> tuple[float, int]:
-        """(virtual time, index of the callback) at which a run that begins now is too long."""
+        """Return the virtual time and the callback count at which a run that starts now exceeds its limits."""
         return self._scheduler.now + self._virtual_s_max, self._scheduler.count + self._callbacks_max
 
     def _drive(self, task: SimTask, callbacks: int, until_s: float, count_max: int) -> None:
@@ -149,15 +162,15 @@ class SimRunner:
                     task, f"virtual_s_max = {self._virtual_s_max:g} s of virtual time were not enough", "virtual_s_max"
                 )
             if scheduler.count == before:
-                self._fail(task, "nothing happens any more, it can never end")
+                self._fail(task, "no events are left in the simulation, so it can never finish")
 
     def _too_long(self, task: SimTask, why: str, limit: str) -> NoReturn:
-        self._fail(task, f"{why}; if it is to take longer: simulate(..., {limit}=...)")
+        self._fail(task, f"{why}; to allow a longer run, use simulate(..., {limit}=...)")
 
     def _fail(self, task: SimTask, why: str) -> NoReturn:
         world, scheduler = self._world(), self._scheduler
-        trouble = world.trouble() if world is not None else ""
-        message = f"waited for {task.get_name().rpartition('/')[2]}: {why}{trouble}"
+        diagnostics = world.trouble() if world is not None else ""
+        message = f"waited for {task.get_name().rpartition('/')[2]}: {why}{diagnostics}"
         raise LimitError(message, seed=scheduler.seed, time_s=scheduler.now)
 
     def _result(self, task: SimTask) -> Any:
@@ -179,14 +192,17 @@ class SimRunner:
 
 
 def _run_by_hand(coroutine: Coroutine[Any, Any, T]) -> T:
-    """After the end of the world, recorded data can still be read, but nothing can be awaited."""
+    """Run a coroutine without an event loop, so that recorded data stays readable after the simulation is closed.
+
+    Raises :class:`Unavailable` if the coroutine needs to wait.
+    """
     try:
         coroutine.send(None)
     except StopIteration as end:
         result: T = end.value
         return result
     except RuntimeError as error:
-        if str(error) != "no running event loop":  # which it needs to wait
+        if str(error) != "no running event loop":  # this error means that the coroutine tried to wait
             raise
     if inspect.getcoroutinestate(coroutine) != inspect.CORO_CLOSED:
         coroutine.close()

@@ -1,26 +1,26 @@
-"""One virtual clock and one heap of callbacks for all nodes of a world.
+"""The discrete-event scheduler: one virtual clock and one heap of pending events for all nodes of a simulation.
 
 Theory of operation
 -------------------
-The heap holds ``(time, sequence, function, argument)``. The sequence number makes the order total, so that two entries
-of one instant run in the order in which they were made; nothing ever depends on an address. An entry is either
-something of the world (a packet arrives, a fault begins) or something of a node (a timer fires, the processor takes up
-work again); the second kind goes through the node's :class:`~gostore.sim.loop.SimLoop`, which runs its ready callbacks
-one at a time, each at a moment of its own, for as long as nothing else in the world comes first. So the whole world
-is one sequence of callbacks, ordered by virtual time, exactly reproducible.
+The heap holds ``(time, sequence, function, argument)``. The sequence number makes the order total: two entries with the
+same time run in the order in which they were scheduled, and nothing depends on a memory address. An entry belongs
+either to the simulator (a packet arrives, a fault begins) or to a node (a timer fires, the CPU resumes work). A node's
+entries go through its :class:`~gostore.sim.loop.SimLoop`, which runs its ready callbacks one at a time, each at its own
+virtual time, until another entry is due first. The whole simulation is therefore a single, exactly reproducible
+sequence of callbacks, ordered by virtual time.
 
-Reproducible means: a function of the seed alone. What could break it is taken away here or elsewhere:
+A run is a function of the seed alone, because each source of nondeterminism is removed:
 
-* randomness: :meth:`Scheduler.rng` derives one stream per purpose from the seed, so that another draw for one purpose
-  does not disturb the others;
-* real time, threads, sockets, entropy: :mod:`gostore.sim.guard` patches them while the world steps;
-* the garbage collector: it runs finalizers (``finally`` blocks of dropped generators, ``__del__``) whenever its
-  counters say so, and those depend on what else the process did. While the world steps it is off, and is run by us
-  after a fixed number of callbacks;
-* addresses: tasks and futures hash by their order of creation (:mod:`gostore.sim.loop`).
+* Randomness: :meth:`Scheduler.rng` derives one stream per purpose from the seed, so that an extra sample for one
+  purpose does not disturb the others.
+* Real time, threads, sockets and entropy: :mod:`gostore.sim.guard` patches them while the simulation runs.
+* The garbage collector: it runs finalizers (``finally`` blocks of dropped generators, ``__del__``) when its counters
+  reach a threshold, and those depend on what else the process has done. Automatic collection is off while the
+  simulation runs; the scheduler collects after a fixed number of callbacks instead.
+* Memory addresses: tasks and futures hash by their order of creation (:mod:`gostore.sim.loop`).
 
-Stepping happens inside :meth:`Scheduler.drive`; between two calls the world stands still. ``drive`` may be called
-inside a running event loop (a notebook cell): the outer loop and its current task are put aside and restored.
+The simulation advances only inside :meth:`Scheduler.drive`. That method may be called inside a running event loop (a
+notebook cell): it sets aside the outer loop and its current task, and restores them afterwards.
 """
 
 from __future__ import annotations
@@ -46,22 +46,23 @@ if TYPE_CHECKING:
 
 EPOCH_S = clocks.EPOCH_S
 
-# Callbacks between two collections of young garbage, and between two full ones, while the world steps. More often:
-# less memory; less often: faster. Counted, not timed, so that finalizers run at the same point in every run.
+# Callbacks between two garbage collections of the young generations, and between two full collections. Smaller values
+# use less memory; larger ones are faster. Counting callbacks makes finalizers run at the same point in every run.
 COLLECT_YOUNG_EVERY = 50_000
 COLLECT_ALL_EVERY = 2_000_000
 
-# Cancelled timers stay in the heap until their time comes; above this many, and when they are more than half of it,
-# the heap is rebuilt without them (a call's time-out is cancelled in a millisecond but would stay for seconds).
+# Cancelled timers stay in the heap until they are due. When there are more than this many, and they make up more than
+# half of the heap, it is rebuilt without them. (A call's timeout is cancelled after a millisecond, but would stay for
+# seconds.)
 CANCELLED_MAX = 1_000
 
 Entry = tuple[float, int, Callable[[Any], None], Any]
 
 
 class Scheduler:
-    """The clock, the heap, the random streams and the trace of one world.
+    """The discrete-event scheduler of one simulation. It owns the virtual clock, the event heap and the RNG streams.
 
-    ``seed`` is any integer or string; ``trace`` receives everything that happens (see
+    ``seed`` is any integer or string. ``trace`` records everything that happens (see
     :class:`~gostore.sim.trace.Trace`).
     """
 
@@ -97,38 +98,38 @@ class Scheduler:
         self.seed = seed
         self.now = 0.0
         self.until = math.inf
-        self.count = 0  # callbacks run so far: the index of an event, for limits and for stopping at one
+        self.count = 0  # callbacks run so far; it is the event index for limits and breakpoints
         self.count_stop = 0
-        self.break_at = sys.maxsize  # drive raises Stopped before the callback of this index
+        self.break_at = sys.maxsize  # drive raises Stopped before the callback with this index
         self.trace = trace if trace is not None else Trace()
         self.loops: list[SimLoop] = []
         self.current: SimLoop | None = None
         self.entered: SimLoop | None = None  # asyncio's running loop; see SimHandle.plain
         self.running = False
-        self.busy = False  # a node's callback is running
+        self.busy = False  # whether a node's callback is running
         self.dead = False
         self.halted = False
         self.predicate: Callable[[], bool] | None = None
         self.failure: BaseException | None = None
-        self.on_collect: Callable[[], None] | None = None  # called now and then, to limit what a long run keeps
+        self.on_collect: Callable[[], None] | None = None  # called periodically, to bound the memory of a long run
         self.cancelled = 0
         self.heap: list[Entry] = []
         self._library_random: random.Random | None = None
-        self.seq = 0  # of the latest entry of the heap
+        self.seq = 0  # sequence number of the latest heap entry
         self._order = 0
         self._collect_at = COLLECT_YOUNG_EVERY
         self._collect_all_at = COLLECT_ALL_EVERY
 
-    # -- what nodes, network and disks use
+    # -- used by nodes, the network and disks
 
     def rng(self, purpose: str) -> random.Random:
-        """A new random stream for one purpose: a function of the seed and that name only."""
+        """Return a new random generator whose stream depends only on the seed and on ``purpose``."""
         digest = hashlib.sha256(f"{self.seed}\0{purpose}".encode()).digest()
         return random.Random(int.from_bytes(digest[:16], "big"))
 
     @property
     def library_random(self) -> random.Random:
-        """The stream for libraries that would use the process's global generator."""
+        """The seeded random generator for libraries that would otherwise use the process's global one."""
         if self._library_random is None:
             self._library_random = self.rng("libraries")
         return self._library_random
@@ -141,43 +142,43 @@ class Scheduler:
         heappush(self.heap, (when if when > self.now else self.now, seq, function, argument))
 
     def waiting_for(self, function: Callable[[Any], None]) -> list[Any]:
-        """The arguments with which this function will be called, in order."""
+        """Return the arguments of all scheduled calls of ``function``, in the order in which they are due."""
         return [entry[3] for entry in sorted(self.heap, key=lambda entry: entry[:2]) if entry[2] == function]
 
     def after(self, delay_s: float, function: Callable[[Any], None], argument: Any = None) -> None:
         self.at(self.now + delay_s, function, argument)
 
     def next_order(self) -> int:
-        """Numbers in order of creation, for the hashes of tasks and futures."""
+        """Return the next serial number. Tasks and futures use these numbers as deterministic hashes."""
         self._order = order = self._order + 1
         return order
 
     def head_time(self) -> float:
-        """When the next entry is due; infinity when there is none."""
+        """Return the virtual time at which the next event is due, or infinity if none is scheduled."""
         return self.heap[0][0] if self.heap else math.inf
 
     def timer_cancelled(self) -> None:
-        """A timer that is still in the heap was cancelled."""
+        """Count a cancelled timer that is still in the heap, and rebuild the heap if there are too many of them."""
         self.cancelled += 1
         if self.cancelled > CANCELLED_MAX and self.cancelled * 2 > len(self.heap):
-            # In place: drive() and the loops hold the list itself.
+            # Modify the list in place, because drive() and the event loops hold references to it.
             self.heap[:] = [entry for entry in self.heap if not getattr(entry[3], "cancelled_timer", False)]
             heapify(self.heap)
             self.cancelled = 0
 
     def fail(self, error: BaseException) -> None:
-        """Stop the world with this error after the running callback; the first one wins."""
+        """Stop after the running callback and make :meth:`drive` raise ``error``. Only the first error is kept."""
         if self.failure is None and not self.dead:
             self.failure = error
             self.halt()
 
     def halt(self) -> None:
-        """Stop stepping after the running callback."""
+        """Make :meth:`drive` return after the running callback."""
         self.halted = True
         self.count_stop = 0
 
     def check(self) -> None:
-        """Try the predicate of :meth:`drive`; the loops do so after every callback."""
+        """Evaluate the predicate of :meth:`drive` and halt if it holds. The loops call this after every callback."""
         assert self.predicate is not None
         try:
             if self.predicate():
@@ -185,7 +186,7 @@ class Scheduler:
         except Exception as error:
             self.fail(error)
 
-    # -- stepping
+    # -- advancing the simulation
 
     def drive(
         self,
@@ -194,16 +195,18 @@ class Scheduler:
         count_max: int | None = None,
         predicate: Callable[[], bool] | None = None,
     ) -> None:
-        """Step until virtual time ``until``, for ``count_max`` callbacks, until ``predicate()`` holds (it is tried
-        after every callback), until :meth:`halt`, or until nothing is left to do; whichever comes first.
+        """Advance the simulation until a stop condition is met.
 
-        Raises the error given to :meth:`fail`, :class:`DeterminismError` above all, :class:`Stopped` at ``break_at``,
-        and :class:`SimulationError` when the world is closed or is stepping already.
+        It stops at virtual time ``until``, after ``count_max`` callbacks, when ``predicate()`` holds (it is evaluated
+        after every callback), after :meth:`halt`, or when no events are left, whichever comes first.
+
+        Raises the error that was passed to :meth:`fail` (typically :class:`DeterminismError`), :class:`Stopped` at
+        ``break_at``, and :class:`SimulationError` if the simulation is closed or already running.
         """
         if self.dead:
-            raise SimulationError("this world is closed", seed=self.seed, time_s=self.now)
+            raise SimulationError("this simulation is closed", seed=self.seed, time_s=self.now)
         if self.running:
-            raise SimulationError("the world is stepping already; await instead", seed=self.seed, time_s=self.now)
+            raise SimulationError("the simulation is already running; await instead", seed=self.seed, time_s=self.now)
         self.halted = False
         self.until = until
         self.predicate = predicate
@@ -216,7 +219,7 @@ class Scheduler:
                     self._collect()
                 if self.count >= self.break_at:
                     raise Stopped(f"stopped at event {self.count:,}", seed=self.seed, time_s=self.now)
-                # The inner loop stops at the nearest of these, even while a node never yields.
+                # The inner loop stops at the smallest of these counts, even if a node never becomes idle.
                 self.count_stop = min(limit, self._collect_at, self.break_at)
                 if not self._step(until):
                     break
@@ -228,7 +231,7 @@ class Scheduler:
             self.now = max(self.now, until)
 
     def _step(self, until: float) -> bool:
-        """Run entries up to ``count_stop``; false when none is due until ``until``."""
+        """Run events until ``count_stop`` is reached and return True, or return False if none is due by ``until``."""
         heap = self.heap
         while heap:
             if self.count >= self.count_stop:
@@ -255,7 +258,7 @@ class Scheduler:
             gc.collect(2 if everything else 1)
 
     def leave(self) -> None:
-        """No node is running: what follows is the world's own."""
+        """Clear the current node and asyncio's running loop, because the code that follows belongs to no node."""
         self.current = self.entered = None
         asyncio._set_running_loop(None)
 
@@ -285,9 +288,9 @@ class Scheduler:
                 gc.enable()
 
     def wall_s(self) -> float:
-        """The wall clock of the running node, or the world's own."""
+        """Return the wall-clock time of the running node, or the true simulated time if no node is running."""
         return self.now + EPOCH_S if self.current is None else self.current.clock.wall_s()
 
     def clear(self) -> None:
-        """Forget all that is scheduled; part of closing a world."""
+        """Discard all scheduled events. This is part of closing a simulation."""
         self.heap.clear()

@@ -1,7 +1,8 @@
-"""Sockets of the simulated world: they keep options and addresses, and never reach the operating system.
+"""Simulated socket objects, which store options and addresses but never reach the operating system.
 
-Libraries ask a transport for its socket to set options or to learn its addresses, and some (aiohttp's client) make the
-socket themselves and hand it to the loop. Both work; reading, writing or connecting it without the loop does not.
+Libraries get a transport's socket to set options or read its addresses, and some (aiohttp's client) create the socket
+themselves and pass it to the event loop. Both uses work. Reading, writing or connecting without the event loop does
+not.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ SocketAddress = tuple[str, int]
 
 
 class SimSocket:
-    """A TCP or UDP socket over IPv4: options are accepted and kept, blocking calls are refused."""
+    """A stand-in for a TCP or UDP socket over IPv4. It stores options, and rejects blocking calls."""
 
     def __init__(
         self,
@@ -36,22 +37,22 @@ class SimSocket:
         self.proto = proto
         self.name: SocketAddress | None = None
         self.peer: SocketAddress | None = None
-        self.stream: SimStream | None = None  # set when the loop has connected it
+        self.stream: SimStream | None = None  # set when the event loop has connected the socket
         self._options: dict[tuple[int, int], Any] = {}
 
     @classmethod
     def named(cls, type: int, name: SocketAddress, peer: SocketAddress | None = None) -> SimSocket:
-        """The socket of a transport."""
-        found = cls(socket.AF_INET, type, socket.IPPROTO_TCP if type == socket.SOCK_STREAM else socket.IPPROTO_UDP)
-        found.name = name
-        found.peer = peer
-        return found
+        """Create the socket object that describes a transport with the given local and peer addresses."""
+        sock = cls(socket.AF_INET, type, socket.IPPROTO_TCP if type == socket.SOCK_STREAM else socket.IPPROTO_UDP)
+        sock.name = name
+        sock.peer = peer
+        return sock
 
     def __repr__(self) -> str:
         return f"<SimSocket {self.type.name} {self.name} -> {self.peer}>"
 
     def fileno(self) -> int:
-        """There is no descriptor."""
+        """Return -1, because a simulated socket has no file descriptor."""
         return -1
 
     def getsockname(self) -> SocketAddress:
@@ -69,10 +70,10 @@ class SimSocket:
         return self._options.get((level, option), 0)
 
     def setblocking(self, flag: bool) -> None:
-        """It never blocks; the loop does the work."""
+        """Do nothing. A simulated socket never blocks, because the event loop does all input and output."""
 
     def settimeout(self, value: float | None) -> None:
-        """Time-outs are the loop's."""
+        """Do nothing. Timeouts are handled by the event loop."""
 
     def gettimeout(self) -> float:
         return 0.0
@@ -81,14 +82,14 @@ class SimSocket:
         return False
 
     def set_inheritable(self, inheritable: bool) -> None:
-        """There is nothing to inherit."""
+        """Do nothing, because there is no file descriptor to inherit."""
 
     def bind(self, address: SocketAddress) -> None:
-        """Noted; the loop claims the address when it is given the socket."""
+        """Store the address. The event loop binds it when the socket is passed to the loop."""
         self.name = (address[0], address[1])
 
     def listen(self, backlog: int = 100) -> None:
-        """The loop listens when it is given the socket."""
+        """Do nothing. The event loop starts listening when the socket is passed to it."""
 
     def shutdown(self, how: int) -> None:
         if self.stream is not None:
@@ -109,7 +110,7 @@ class SimSocket:
         self.close()
 
     def _blocking(self, *args: Any, **keywords: Any) -> NoReturn:
-        guard.forbid("a socket used without the event loop; use asyncio's streams or transports")
+        guard.forbid("a socket was used without the event loop; use asyncio's streams or transports")
 
     connect = connect_ex = accept = send = sendall = sendto = sendmsg = sendfile = _blocking
     recv = recv_into = recvfrom = recvfrom_into = recvmsg = makefile = dup = _blocking

@@ -1,30 +1,31 @@
-"""Byte streams that behave like TCP, message by message instead of packet by packet.
+"""Simulated TCP: reliable byte streams, modelled per write rather than per IP packet.
 
 Theory of operation
 -------------------
-A connection is two :class:`SimStream` transports and, between them, two :class:`Flow` objects, one for each direction.
+A connection consists of two :class:`SimStream` transports and two :class:`Flow` objects between them, one for each
+direction.
 
-*Sending.* ``write`` puts bytes into the transport's buffer (above the high-water mark the protocol is told to pause).
-From there they go, in segments, as far as the window allows: bytes that are under way or not yet read by the
-receiver's protocol are at most ``window_bytes``. A receiver that does not read therefore stops the sender:
-back-pressure.
+*Sending.* ``write`` puts bytes into the transport's buffer, and pauses the protocol above the high-water mark. The
+buffer is sent in segments as far as the window allows: at most ``window_bytes`` may be in flight or not yet read by the
+receiver's protocol. A receiver that does not read therefore stops the sender (backpressure).
 
-*Under way.* Segments arrive after the latency of the link and the time on the sender's interface, and are delivered in
-order. One that is lost, or meets a cut link or a machine without power, waits in ``Flow.stalled`` until the
-retransmission timer fires, or until three later ones have got through: loss costs time, never bytes. When the sender
-has heard no acknowledgement for ``tcp_timeout_s`` (the link is cut, in either direction), its side of the connection is
-reset with ``TimeoutError``. The other side learns nothing of it until it sends, as in reality. The socket option
-``TCP_USER_TIMEOUT`` sets another time, and ends a connection also when its receiver has not read for so long and the
-window is full.
+*In flight.* Segments arrive after the latency of the link plus their time on the sender's interface, and are delivered
+in order. A segment that is lost, or that meets a cut link or a machine without power, waits in ``Flow.stalled`` until
+the retransmission timer fires or three later segments have got through. Loss therefore costs time, but never bytes. If
+the sender receives no acknowledgement for ``tcp_timeout_s`` (the link is cut in either direction), its end of the
+connection fails with ``TimeoutError``. As with real TCP, the other end notices nothing until it sends. The socket
+option ``TCP_USER_TIMEOUT`` overrides that timeout, and also ends a connection whose window has been full for that long
+because the receiver does not read.
 
-*Ends.* ``close`` flushes and sends FIN; ``write_eof`` closes one direction; ``abort``, closing with unread bytes, and
-bytes for a connection that is gone cause RST, which the other side sees as ``ConnectionResetError``. When a *process*
-dies its kernel closes its connections, so its peers see the end at once. When the *power* is cut, nothing is sent:
-peers time out, or are reset by the restarted machine, which knows nothing of them.
+*Closing.* ``close`` flushes the buffer and sends FIN. ``write_eof`` closes one direction. ``abort``, closing with
+unread bytes, and sending to a connection that no longer exists cause RST, which the other end sees as
+``ConnectionResetError``. When a *process* dies, its kernel closes its connections, so its peers notice immediately.
+When the *power* is cut, nothing is sent: peers time out, or are reset by the restarted machine, which does not know
+their connections.
 
-*Connecting.* A SYN that is lost is sent again after ``connect_retry_s``, doubling, until ``tcp_timeout_s``; a port
-without a listener refuses; a backlog that is full ignores. The kernel answers, not the process: one can connect to a
-paused node.
+*Connecting.* A lost SYN is retransmitted after ``connect_retry_s``, with exponential backoff, until ``tcp_timeout_s``.
+A port without a listener refuses the connection, and a listener with a full backlog ignores the SYN. The kernel
+performs the handshake, not the process, so connecting to a paused node succeeds.
 """
 
 from __future__ import annotations
@@ -44,15 +45,15 @@ from gostore.sim.sockets import SimSocket, SocketAddress
 if TYPE_CHECKING:
     from gostore.sim.net import Host, Network
 
-# As asyncio's defaults for socket transports.
+# The limits of the write buffer. They equal asyncio's defaults for socket transports.
 HIGH_WATER_BYTES = 65_536
 LOW_WATER_BYTES = 16_384
-# As much as asyncio reads from a socket at once.
+# The most bytes that asyncio reads from a socket in one call.
 READ_BYTES_MAX = 262_144
 
 
 class SimStream(asyncio.Transport):
-    """One end of a connection: the transport that a node's protocol is given."""
+    """One end of a simulated TCP connection: the asyncio transport that a node's protocol receives."""
 
     outgoing: Flow
     incoming: Flow
@@ -63,7 +64,7 @@ class SimStream(asyncio.Transport):
         self.host = host
         self.name = name
         self.started = False
-        self.gone = False  # no process holds this end any more
+        self.gone = False  # whether the process has closed this end or died
         self.consumed_bytes = 0
         self.server: SimServer | None = None
         self._loop = loop
@@ -72,7 +73,7 @@ class SimStream(asyncio.Transport):
         self._closing = False
         self._eof_wanted = False
         self._eof_sent = False
-        self._lost = False  # connection_lost is called or about to be
+        self._lost = False  # whether connection_lost has been called or is about to be
         self._buffer: deque[bytes] = deque()
         self._buffer_bytes = 0
         self._high_bytes, self._low_bytes = HIGH_WATER_BYTES, LOW_WATER_BYTES
@@ -90,7 +91,7 @@ class SimStream(asyncio.Transport):
 
     @staticmethod
     def pair(net: Network, client: tuple[SimLoop, SocketAddress], server: tuple[SimLoop, SocketAddress]) -> SimStream:
-        """A new connection; returns the client's end, whose ``outgoing.target`` is the server's."""
+        """Create both ends of a connection and return the client's. Its ``outgoing.target`` is the server's end."""
         near = SimStream(client[0], client[0].host, client[1], server[1])
         far = SimStream(server[0], server[0].host, server[1], client[1])
         near.outgoing = far.incoming = Flow(net, near, far)
@@ -98,21 +99,21 @@ class SimStream(asyncio.Transport):
         return near
 
     def start(self, protocol: Any) -> None:
-        """Hand the connection to its protocol."""
+        """Attach ``protocol`` to the connection, call its ``connection_made``, and start delivering received data."""
         self.started = True
         self._context = copy_context()
         self.set_protocol(protocol)
         protocol.connection_made(self)
         self._deliver_soon()
 
-    # -- from the network; these run between the callbacks of the nodes
+    # -- called by the network, between the callbacks of the nodes
 
     def arrived(self, data: bytes, fin: bool) -> None:
         config, rng = self.host.net.config, self.host.rng
         if len(data) > 1 and rng.random() < config.split:
             cut = rng.randrange(1, len(data))
             self._received.append(data[:cut])
-            # The second piece is read by itself: the first callback takes the first only.
+            # The empty entry marks the split, so that the two parts are read in separate callbacks.
             self._received.append(b"")
             self._received.append(data[cut:])
         elif data:
@@ -125,10 +126,10 @@ class SimStream(asyncio.Transport):
         if not self.gone and self._buffer:
             self._loop.post(SimHandle((self._write_ready,), self._context))
         elif self.gone and self._buffer:
-            self._pump()  # the process has closed or died; its kernel goes on sending
+            self._pump()  # the process has closed the connection or died, but its kernel keeps sending
 
     def broken(self, error: OSError) -> None:
-        """The connection is lost: reset by the peer, or silent for too long."""
+        """Fail the connection with ``error`` after a reset or a timeout, and discard all buffered data."""
         self.outgoing.dead = self.incoming.dead = True
         self._received.clear()
         self._buffer.clear()
@@ -140,13 +141,13 @@ class SimStream(asyncio.Transport):
                 self._leave()
 
     def process_died(self) -> None:
-        """The node was killed: its kernel closes the connection."""
+        """Close the connection as the kernel does when the node's process is killed."""
         if not self.gone:
             self.gone = True
             self._kernel_close()
 
     def vanish(self) -> None:
-        """The machine lost its power."""
+        """Drop this end of the connection without notifying the peer, because the machine has lost power."""
         self.gone = True
         self.outgoing.dead = True
 
@@ -176,7 +177,7 @@ class SimStream(asyncio.Transport):
         self._deliver_soon()
 
     def _hand_over(self, what: str, *data: bytes) -> Any:
-        """Call the protocol. An error that it raises breaks the connection, as on uvloop."""
+        """Call the protocol's method ``what`` and return its result. As on uvloop, an error closes the connection."""
         try:
             if data and isinstance(self._protocol, asyncio.BufferedProtocol):
                 feed = asyncio.protocols._feed_data_to_buffered_proto  # type: ignore[attr-defined]  # not in its stubs
@@ -184,7 +185,7 @@ class SimStream(asyncio.Transport):
             return getattr(self._protocol, what)(*data)
         except (SystemExit, KeyboardInterrupt):
             raise
-        except BaseException as error:  # whatever it is: a real loop closes the connection after it
+        except BaseException as error:  # a real event loop closes the connection after any exception
             self._failed(what, error)
             self._closing = True
             self._buffer.clear()
@@ -233,7 +234,7 @@ class SimStream(asyncio.Transport):
             self._tell("pause_writing")
 
     def _pump(self) -> None:
-        """Move bytes from the buffer to the network, as far as the window allows; then FIN, if it is wanted."""
+        """Send buffered bytes as far as the window allows. Once the buffer is empty, send FIN if EOF was requested."""
         buffer, flow = self._buffer, self.outgoing
         segment_max = self.host.net.config.segment_bytes_max
         while buffer and not flow.dead:
@@ -302,13 +303,13 @@ class SimStream(asyncio.Transport):
             self._protocol_paused = True
             self._tell("pause_writing")
 
-    # -- ends
+    # -- closing
 
     def is_closing(self) -> bool:
         return self._closing or self.gone or self._loop.is_closed()
 
     def close(self) -> None:
-        """Stop reading, send what is buffered, then FIN."""
+        """Stop reading, send the buffered data, and then send FIN."""
         if self._closing or self._lost or self._loop.dead:
             return
         self._closing = True
@@ -316,7 +317,7 @@ class SimStream(asyncio.Transport):
             self._loop.call_soon(self._lose, None)
 
     def abort(self) -> None:
-        """Drop what is buffered and reset the connection."""
+        """Discard the buffered data and reset the connection."""
         if self._lost or self._loop.dead:
             return
         self._closing = True
@@ -329,7 +330,7 @@ class SimStream(asyncio.Transport):
             self._leave()
 
     def _lose(self, error: BaseException | None) -> None:
-        """The end, seen by the process."""
+        """Call the protocol's ``connection_lost``, once, and then close this end of the connection."""
         if self._lost:
             return
         self._lost = self._closing = True
@@ -347,7 +348,7 @@ class SimStream(asyncio.Transport):
         self.host.streams.pop(self, None)
 
     def _kernel_close(self) -> None:
-        """FIN after what is buffered; RST when there are unread bytes."""
+        """Close as the kernel does: send RST if there are unread bytes, otherwise the buffered data and then FIN."""
         if self._received:
             self.outgoing.reset()
             return
@@ -362,7 +363,7 @@ class SimStream(asyncio.Transport):
 
 
 class SimServer(asyncio.AbstractServer):
-    """A listening socket. ``backlog`` connections may wait to be accepted."""
+    """A simulated listening TCP socket. Up to ``backlog`` connections may wait to be accepted."""
 
     def __init__(self, loop: SimLoop, protocol_factory: Callable[[], Any], backlog: int) -> None:
         self._loop = loop
@@ -384,11 +385,11 @@ class SimServer(asyncio.AbstractServer):
         return () if self._closed else tuple(SimSocket.named(socket.SOCK_STREAM, name) for name in self.names)
 
     def takes(self) -> bool:
-        """Whether the kernel would take another connection."""
+        """Return whether the server is listening and has space in its backlog for another connection."""
         return self._serving and self._waiting < self._backlog
 
     def connected(self, stream: SimStream) -> None:
-        """The kernel has a new connection for the process."""
+        """Add a newly established connection to the backlog, and schedule the callback that accepts it."""
         self._waiting += 1
         self._loop.post(SimHandle((self._accept, stream), self._context))
 
@@ -442,5 +443,5 @@ class SimServer(asyncio.AbstractServer):
                 self._forever.cancel()
 
     async def wait_closed(self) -> None:
-        """Returns at once, as on uvloop, where real nodes run: connections outlive their server."""
+        """Return without waiting for open connections, which outlive their server. uvloop does so on real nodes."""
         await asyncio.sleep(0)

@@ -1,11 +1,12 @@
-"""Messages that arrive at the same moment, in an order drawn from the seed.
+"""Seeded random tie-breaking between messages that are due at the same virtual time.
 
-Without this, the order in which they were sent would decide: with a constant latency, the same quorum of nodes would
-answer first in every round and with every seed.
+Without it, such messages would arrive in sending order. With a constant latency, the same quorum of nodes would then
+reply first in every round and with every seed.
 
-Each message has a *slot*, the time at which it would arrive, and a *moment*: when it was sent, plus its latency. Slots
-of one moment differ a little, as messages leave a network card one after the other. When a slot comes, any message of
-its moment arrives. A message that has its moment to itself arrives in its own slot, and no random number is drawn.
+Each message has a *moment*, which is its send time plus its latency, and a *slot*, which is the time at which it would
+actually arrive. The slots of one moment differ slightly, because messages leave a network card one after the other. At
+each slot, a randomly chosen message of that moment is delivered. A message that is alone in its moment arrives in its
+own slot and uses no random number.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from gostore.sim.scheduler import Scheduler
 
 
 class Ties:
-    """``arrive``: called with each message."""
+    """Delivers messages that are due at the same time in a seeded random order, by calling ``arrive`` with each."""
 
     def __init__(self, scheduler: Scheduler, arrive: Callable[[Any], None]) -> None:
         self._scheduler = scheduler
@@ -38,5 +39,5 @@ class Ties:
             self._arrive(messages.pop(self._rng.randrange(len(messages))))
 
     def waiting(self) -> list[Any]:
-        """What has not arrived, by its moment."""
+        """Return the messages that have not been delivered yet, ordered by the time at which they are due."""
         return [message for moment in sorted(self._moments) for message in self._moments[moment]]

@@ -1,10 +1,10 @@
-"""The trace of a run: everything that happens, hashed byte for byte.
+"""The trace of a simulation: a running hash of everything that happens, for checking that two runs are identical.
 
-Two runs are the same when their hashes are: the hash covers the virtual time and node of every callback, every message
-with its bytes, every fault, and every line that a harness adds. It does not cover what a journal collects, so that
-observers do not affect a run. To find where two runs part, give both a ``sink`` and compare the lines.
+The hash covers the virtual time and node of every callback, every message with its bytes, every fault, and every line
+that a test harness adds. It does not cover the events that a journal collects, so observing a run does not change its
+hash. To find where two runs diverge, give each a ``sink`` and compare the lines.
 
-A run that nobody compares needs no hash: it is the same run, and faster.
+Hashing can be turned off if the run is not compared with another. The run stays the same, but is faster.
 """
 
 from __future__ import annotations
@@ -14,19 +14,20 @@ import struct
 from collections.abc import Callable
 from typing import Final
 
-# Hashing in large pieces is several times faster than one call for each entry.
+# Entries are hashed in batches of this size, which is several times faster than hashing each on its own.
 _FLUSH_BYTES = 1 << 16
 
 mark: Final = struct.Struct("<di").pack
-"""What :attr:`Trace.buffer` gets for a callback: the virtual time, and the index of the node."""
+"""Packs a callback's trace entry for :attr:`Trace.buffer`: the virtual time and the index of the node."""
 _message = struct.Struct("<dciiI").pack
 
 
 class Trace:
-    """Collects what happens. ``sink``, if given, is called with a readable line for each entry (slow: for debugging).
+    """Counts and hashes the callbacks, messages and faults of a simulation.
 
-    ``hashed``: whether there will be a :attr:`sha256`. ``entries`` counts what happened; ``callbacks``, which the
-    scheduler counts, and ``messages`` (the network's deliveries and drops) are parts of it.
+    ``sink``, if given, is called with a readable line for each entry; this is slow and meant for debugging. ``hashed``
+    enables :attr:`sha256`. ``entries`` is the total number of entries. It includes ``callbacks``, which the scheduler
+    counts, and ``messages``, the network's deliveries and drops.
     """
 
     __slots__ = ("_hash", "_others", "buffer", "callbacks", "is_read", "messages", "sink")
@@ -34,10 +35,10 @@ class Trace:
     def __init__(self, sink: Callable[[str], None] | None = None, *, hashed: bool = True) -> None:
         self._hash = hashlib.sha256()
         self.buffer: bytearray | None = bytearray() if hashed else None
-        """What is to be hashed; always the same object. The loops write their callbacks here."""
+        """Entries waiting to be hashed, or None without hashing. Loops append to it, so it is never replaced."""
         self.sink: Final = sink
         self.is_read = hashed or sink is not None
-        """If not, entries are only counted."""
+        """Whether entries are hashed or passed to a sink. If not, they are only counted."""
         self._others = 0
         self.callbacks = 0
         self.messages = 0
@@ -51,12 +52,12 @@ class Trace:
         return self.callbacks + self.messages + self._others
 
     def show_callback(self, time_s: float, node: int, callback: object) -> None:
-        """A line for a callback that is about to run on the node with this index."""
+        """Pass the sink, if any, a line for a callback that is about to run on the node with index ``node``."""
         if self.sink is not None:
             self.sink(f"{time_s:.9f} n{node} call {_name(callback)}")
 
     def message(self, time_s: float, kind: bytes, source: int, target: int, data: bytes) -> None:
-        """Something of the network: ``kind`` is one byte, source and target are the indices of hosts."""
+        """Record a network event. ``kind`` is a one-byte code, and ``source`` and ``target`` are host indices."""
         self.messages += 1
         buffer = self.buffer
         if buffer is not None:
@@ -69,7 +70,7 @@ class Trace:
             self.sink(f"{time_s:.9f} {kind.decode()} h{source}->h{target} {len(data)} bytes {digest}")
 
     def add(self, time_s: float, text: str) -> None:
-        """A fault, or anything else that must be the same in two runs."""
+        """Record a line of text for a fault, or for anything else that must be equal in two identical runs."""
         self._others += 1
         data = text.encode("utf-8", "surrogatepass")
         if self.buffer is not None:
@@ -80,20 +81,20 @@ class Trace:
             self.sink(f"{time_s:.9f} # {text}")
 
     def flush(self) -> None:
-        """Hash what is buffered, so that memory stays bounded; the scheduler calls it now and then."""
+        """Hash the buffered entries and clear the buffer. The scheduler calls this periodically to bound memory."""
         if self.buffer is not None:
             self._hash.update(self.buffer)
             self.buffer.clear()
 
     @property
     def sha256(self) -> str:
-        """The hash of everything so far, in hexadecimal; empty in a world without hashes."""
+        """The hexadecimal hash of all entries so far, or an empty string if hashing is off."""
         self.flush()
         return self._hash.hexdigest() if self.hashed else ""
 
 
 def _name(callback: object) -> str:
-    """The callback without an address in it, so that the lines of two runs compare."""
+    """Return a name for the callback that contains no memory address, so that the lines of two runs can be compared."""
     owner = getattr(callback, "__self__", None)
     name = getattr(callback, "__qualname__", type(callback).__name__)
     get_name = getattr(owner, "get_name", None)

@@ -1,4 +1,4 @@
-"""A simulated world: machines, the network between them, and the means to run and to break them.
+"""The simulation environment: machines, the network between them, and methods to run them and inject faults.
 
     with World(seed=7) as world:
         node = world.add_node("n1", main=serve)     # serve(node) is the coroutine function of the machine's process
@@ -6,7 +6,7 @@
         world.crash("n1"); world.restart("n1")
         print(world.now, world.trace.sha256)
 
-Times are virtual seconds since the world began. Whatever runs inside is a function of the seed.
+Times are virtual seconds since the start of the simulation. The seed determines everything that happens in it.
 """
 
 from __future__ import annotations
@@ -40,22 +40,22 @@ on_first_import.append(guard.suspended)
 T = TypeVar("T")
 Main = Callable[["SimNode"], Coroutine[Any, Any, Any]]
 
-# A run that was given no limit ends here: an hour of virtual time. A scenario that never ends is an error.
+# The default limits of a run, the first being an hour of virtual time. A scenario that never ends is an error.
 VIRTUAL_S_MAX = 3600.0
 CALLBACKS_MAX = 200_000_000
 
-# Lines of its log that a node keeps.
+# The number of most recent log lines that a node keeps.
 LOG_LINES_MAX = 1_000
 
-# How long a sync takes: a log-normal distribution around what a solid-state disk needs for one file. Seconds.
+# The duration of a sync is log-normal. Its median, in seconds, is about what a solid-state disk needs for one file.
 SYNC_S = 0.000_3
 SYNC_SIGMA = 0.5
 
 
 class SimNode:
-    """One machine: its place in the network, its disk and clock, and the process that runs on it, if any.
+    """One simulated machine: its network host, its disk, its clock, and the process that runs on it, if any.
 
-    ``loop`` and ``env`` are those of the running process: new ones after every start. ``task`` is the process's main
+    ``loop`` and ``env`` belong to the running process and are replaced at every start. ``task`` runs the process's main
     coroutine. ``incarnation`` counts the starts, from 1.
     """
 
@@ -65,20 +65,20 @@ class SimNode:
         self.clock = SimClock(world.scheduler)
         self.disk = SimDisk(world.scheduler.rng(f"disk:{name}"), sync_s=self._sync_s)
         self.disk_slow_s = 0.0
-        """A fault: every sync takes so much longer."""
+        """The slow-disk fault: extra seconds that every sync takes."""
         self.processor = processor
         self.busy_s = 0.0
-        """A fault: other processes use the processor, too. The mean time for which the process waits for it."""
+        """The CPU contention fault: the mean time, in seconds, that the process waits for each time slice."""
         self._turns_rng = world.scheduler.rng(f"turns:{name}")
         self.main = main
         self.incarnation = 0
         self.log_lines: deque[str] = deque(maxlen=LOG_LINES_MAX)
-        """What the node has logged, with its own wall clock; it outlives the processes."""
+        """The node's most recent log lines, timestamped with its own wall clock. They are kept across restarts."""
         self.task: SimTask | None = None
         self.loop: SimLoop
         self.env: Env
         self._scheduler = world.scheduler
-        # Not one of logging's own: those are shared by all worlds, and are never freed.
+        # Avoid logging.getLogger: its loggers would be shared by all simulations, and are never freed.
         self._log = logging.Logger(f"gostore.{name}", logging.INFO)
         self._log.addHandler(_Lines(self.log_lines))
         self._disk_rng = world.scheduler.rng(f"sync:{name}")
@@ -92,15 +92,16 @@ class SimNode:
 
     @property
     def state(self) -> str:
-        """``running``, ``paused`` or ``down``."""
+        """The state of the machine's process: ``running``, ``paused`` or ``down``."""
         return "down" if self.loop.dead else "paused" if self.loop.paused else "running"
 
     def start(self) -> None:
-        """Start a process on this machine: a new loop and environment, and ``main`` as its task."""
+        """Start a new process on this machine, with a new event loop and environment, and run ``main`` in it."""
         scheduler = self._scheduler
         self.incarnation += 1
         self.host.down = False
-        # typeshed calls abstract what asyncio lets raise NotImplementedError: descriptors, subprocesses, signals.
+        # typeshed marks the methods for descriptors, subprocesses and signals as abstract. In asyncio they just raise
+        # NotImplementedError.
         self.loop = SimLoop(  # type: ignore[abstract]
             scheduler, self.name, self.host, self.clock, self.processor, self._log
         )
@@ -124,13 +125,13 @@ class SimNode:
         return Beside(self._scheduler.rng(f"services:{self.name}:{self.incarnation}"), clock).builtins()
 
     def be_busy(self, wait_s: float) -> None:
-        """See :attr:`busy_s`; 0: the process has the processor for itself."""
+        """Simulate CPU contention: the process waits ``wait_s`` seconds on average for each time slice. 0 ends it."""
         self.busy_s = wait_s
         self.loop.turn_s = (lambda: self._turns_rng.expovariate(1.0 / wait_s)) if wait_s > 0.0 else None
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], *, name: str) -> SimTask:
-        """Run a coroutine on this machine, as a task without an owner; for tests and harnesses."""
-        # A context of its own: what the program around the world has set there must not leak in.
+        """Start a coroutine on this machine as a task without an owner, and return the task. Meant for tests."""
+        # Use a fresh context, so that context variables of the surrounding program do not leak into the simulation.
         task: SimTask = Context().run(self.loop.create_task, coroutine, name=f"{self.name}/{name}")
         return task
 
@@ -138,13 +139,13 @@ class SimNode:
         return SYNC_S * latency_factor(self._disk_rng, SYNC_SIGMA) + self.disk_slow_s
 
     def _fatal(self, reason: str) -> None:
-        """The node reports a fatal error. A real process would end."""
+        """Record a fatal error of the node in the trace and stop its process, as a real process would exit."""
         scheduler = self._scheduler
         scheduler.trace.add(scheduler.now, f"{self.name} fatal: {reason}")
         self.stop_process()
 
     def stop_process(self) -> None:
-        """The process dies here and now; its machine stays up and closes its connections."""
+        """Kill the process immediately. Its machine stays up and closes its connections."""
         if not self.loop.dead:
             self.loop.crash()
             self.loop.hold((self.env, self.task))
@@ -152,20 +153,20 @@ class SimNode:
             self.disk.process_died()
 
     def cut_power(self) -> None:
-        """The machine loses its power here and now."""
+        """Cut the machine's power: its process dies, peers are not notified, and unsynced data may be lost."""
         self.host.net.power_cut(self.host)
         self.stop_process()
         self.disk.power_cut()
 
 
 class _Lines(logging.Handler):
-    """Keeps the last lines that were logged."""
+    """A logging handler that appends the formatted lines to a bounded deque."""
 
     def __init__(self, lines: deque[str]) -> None:
         super().__init__()
         self._lines = lines
         formatter = logging.Formatter(LOG_FORMAT)
-        formatter.converter = time.gmtime  # the same lines in every time zone
+        formatter.converter = time.gmtime  # use UTC, so that the lines are the same in every time zone
         self.setFormatter(formatter)
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -173,11 +174,11 @@ class _Lines(logging.Handler):
 
 
 class World:
-    """A world that is reproduced by its ``seed``.
+    """A deterministic simulation of machines and their network. The same ``seed`` reproduces the same run.
 
-    ``net`` configures the network, ``processor`` the default machine; ``trace_sink`` gets a readable line for
-    everything that happens (slow). ``hashed``: whether ``trace.sha256`` is wanted. A context manager;
-    :meth:`close` ends it.
+    ``net`` configures the network, and ``processor`` the default CPU of a machine. ``trace_sink`` receives a readable
+    line for everything that happens, which is slow. ``hashed`` enables ``trace.sha256``. Use the object as a context
+    manager, or call :meth:`close`.
     """
 
     def __init__(
@@ -193,15 +194,15 @@ class World:
         self.net = Network(self.scheduler, net)
         self.processor = processor if processor is not None else Processor()
         self.nodes: dict[str, SimNode] = {}
-        # The finalizer keeps the scheduler, and with it everything inside, alive until the world is closed or dropped:
-        # the garbage collector never meets a suspended coroutine of a living world.
+        # The finalizer keeps the scheduler, and so all simulated objects, alive until this object is closed or dropped.
+        # The garbage collector therefore never frees a suspended coroutine of an open simulation.
         self._finalizer = weakref.finalize(self, _dispose, self.scheduler)
 
     def __repr__(self) -> str:
         state = "closed" if self.scheduler.dead else f"{len(self.nodes)} nodes, {self.now:.3f} s"
         return f"<World seed={self.seed!r} {state}>"
 
-    # -- what it is
+    # -- properties and statistics
 
     @property
     def seed(self) -> int | str:
@@ -209,7 +210,7 @@ class World:
 
     @property
     def now(self) -> float:
-        """Virtual time in seconds."""
+        """The current virtual time, in seconds."""
         return self.scheduler.now
 
     @property
@@ -218,11 +219,11 @@ class World:
 
     @property
     def callbacks(self) -> int:
-        """How many callbacks have run: the index of the present moment (see :meth:`step`)."""
+        """The number of callbacks that have run, which identifies the current point of the run (see :meth:`step`)."""
         return self.scheduler.count
 
     def statistics(self) -> dict[str, int]:
-        """Counters: callbacks, messages (deliveries and drops), lost datagrams by reason, unhandled errors."""
+        """Return counts of callbacks, messages (deliveries and drops), uncaught errors and lost datagrams by reason."""
         counts = {
             "callbacks": self.callbacks,
             "messages": self.trace.messages,
@@ -231,15 +232,16 @@ class World:
         return counts | {f"dropped, {reason}": count for reason, count in sorted(self.net.drops.items())}
 
     def rng(self, purpose: str) -> Any:
-        """A seeded stream for a harness: a nemesis, a workload. Equal purposes give equal streams."""
+        """Return a seeded random generator for a harness, such as a nemesis. The same purpose gives the same stream."""
         return self.scheduler.rng(f"harness:{purpose}")
 
     # -- machines
 
     def add_node(self, name: str, main: Main | None = None, *, processor: Processor | None = None) -> SimNode:
-        """Add a machine and start its process. ``main(node)`` is a coroutine function; without it the machine idles.
+        """Add a machine, start its process and return the machine.
 
-        Raises ``ValueError`` for a name that is taken.
+        ``main(node)`` is the coroutine function of the process; without it the machine idles. Raises ``ValueError`` if
+        the name is taken.
         """
         node = SimNode(self, name, self.net.add_host(name), processor or self.processor, main)
         self.nodes[name] = node
@@ -247,31 +249,31 @@ class World:
         return node
 
     def node(self, name: str) -> SimNode:
-        """Raises :class:`SimulationError` that names those that exist."""
-        found = self.nodes.get(name)
-        if found is None:
+        """Return the machine ``name``. If there is none, raise a :class:`SimulationError` that lists the machines."""
+        node = self.nodes.get(name)
+        if node is None:
             known = ", ".join(self.nodes) or "none"
             raise SimulationError(f"there is no node {name!r}; there are: {known}", seed=self.seed, time_s=self.now)
-        return found
+        return node
 
     def client(self, name: str = CLIENT) -> SimNode:
-        """A machine for clients: no process of its own, and a processor that costs nothing."""
+        """Return the client machine, creating it on first use. It has no main process, and its CPU time is free."""
         return self.nodes.get(name) or self.add_node(name, processor=Processor(0.0, 0.0))
 
-    # -- faults of machines; those of the network are methods of ``net``
+    # -- machine faults; network faults are methods of ``net``
 
     def crash(self, name: str) -> None:
-        """Kill the process, as SIGKILL does: no clean-up runs, the kernel closes its sockets, written bytes stay."""
+        """Kill the process, like SIGKILL: no cleanup runs, the kernel closes its sockets, and written data stays."""
         self._note("crash", name)
         self.node(name).stop_process()
 
     def power_cut(self, name: str) -> None:
-        """The machine loses its power: peers are told nothing, and the disk may lose what was not synced."""
+        """Cut the machine's power. Its peers are not notified, and its disk may lose unsynced data."""
         self._note("power_cut", name)
         self.node(name).cut_power()
 
     def restart(self, name: str) -> SimNode:
-        """Start the process again, with the same ``main``; a running one is killed first."""
+        """Start the machine's process again with the same ``main``. A running process is killed first."""
         self._note("restart", name)
         node = self.node(name)
         node.stop_process()
@@ -279,7 +281,7 @@ class World:
         return node
 
     def pause(self, name: str) -> None:
-        """Stop the process, as SIGSTOP does; its kernel goes on."""
+        """Pause the process, like SIGSTOP. The machine's kernel keeps handling the network."""
         self._note("pause", name)
         self.node(name).loop.pause()
 
@@ -293,7 +295,7 @@ class World:
     # -- running
 
     def at(self, when_s: float, function: Callable[[], None]) -> None:
-        """Call a function of the harness at virtual time ``when_s``: a fault, a measurement. It belongs to no node."""
+        """Call ``function`` at virtual time ``when_s``, outside any node, for example to inject a fault."""
 
         scheduler = self.scheduler
 
@@ -311,11 +313,11 @@ class World:
         timeout_s: float = VIRTUAL_S_MAX,
         callbacks_max: int = CALLBACKS_MAX,
     ) -> T:
-        """Run a coroutine to its end on a client's machine, or on the node ``on``, and return its result.
+        """Run a coroutine to completion on the client machine, or on the node ``on``, and return its result.
 
-        Raises what the coroutine raises; :class:`LimitError` when it takes longer than ``timeout_s`` of virtual time
-        or more than ``callbacks_max`` callbacks, or when nothing is left that could wake it;
-        :class:`DeterminismError`.
+        Raises the coroutine's exception or :class:`DeterminismError`. Raises :class:`LimitError` if the coroutine takes
+        more than ``timeout_s`` of virtual time or more than ``callbacks_max`` callbacks, or if no event is left that
+        could wake it.
         """
         try:
             node = self.client() if on == CLIENT else self.node(on)
@@ -328,7 +330,7 @@ class World:
         try:
             self._drive("the coroutine to end", timeout_s, callbacks_max, None, task.done)
         except BaseException:
-            # It must not continue in the next run, which would not wait for it.
+            # Cancel the task, or it would continue during the next run, which does not wait for it.
             task.cancel()
             raise
         result: T = task.result()
@@ -342,7 +344,7 @@ class World:
         callbacks_max: int = CALLBACKS_MAX,
         what: str = "the condition",
     ) -> None:
-        """Run until ``condition()`` is true; it is tried after every callback. Raises as :meth:`run`."""
+        """Run until ``condition()``, which is evaluated after every callback, is true. Raises like :meth:`run`."""
         self._check_idle()
         held = False
 
@@ -354,13 +356,13 @@ class World:
         self._drive(what, timeout_s, callbacks_max, check, lambda: held)
 
     def run_for(self, seconds: float, *, callbacks_max: int = CALLBACKS_MAX) -> None:
-        """Run for so much virtual time, whatever happens. Raises :class:`LimitError` above ``callbacks_max``."""
+        """Run for ``seconds`` of virtual time. Raises :class:`LimitError` after ``callbacks_max`` callbacks."""
         end = self.now + seconds
         self._check_idle()
         self._drive(f"virtual time {end:g} s", seconds, callbacks_max, None, lambda: self.now >= end)
 
     def step(self, callbacks: int = 1) -> int:
-        """Run so many callbacks, fewer when nothing is left to do; returns how many ran."""
+        """Run up to ``callbacks`` callbacks, stopping early if no events are left. Return the number that ran."""
         self._check_idle()
         before = self.callbacks
         self.scheduler.drive(count_max=callbacks)
@@ -368,7 +370,7 @@ class World:
 
     def _check_idle(self) -> None:
         if self.scheduler.running:
-            raise SimulationError("the world is stepping already; await instead", seed=self.seed, time_s=self.now)
+            raise SimulationError("the simulation is already running; await instead", seed=self.seed, time_s=self.now)
 
     def _drive(
         self,
@@ -386,21 +388,21 @@ class World:
         if scheduler.count - before >= callbacks_max:
             reason = f"waited for {what}: callbacks_max = {callbacks_max:,} callbacks were not enough"
         elif scheduler.head_time() == math.inf:
-            reason = f"waited for {what}: nothing is left to do, it can never come true"
+            reason = f"waited for {what}: nothing is left to do, so it can never happen"
         else:
             reason = f"waited for {what}: timeout_s = {timeout_s:g} s of virtual time were not enough"
         raise LimitError(reason + self.trouble(), seed=self.seed, time_s=self.now)
 
     def trouble(self) -> str:
-        """What is not running, and the uncaught errors: where to look first."""
+        """Return diagnostic lines for an error message: the nodes that are not running, and recent uncaught errors."""
         lines = [f"\n  {node.name} is {node.state}" for node in self.nodes.values() if node.state != "running"]
         lines += [f"\n  {loop.name}: {error}" for loop in self.scheduler.loops for error in loop.errors[-3:]]
         return "".join(lines[:20])
 
-    # -- the end
+    # -- closing
 
     def close(self) -> None:
-        """End the world: everything in it stops where it is, and none of its code runs any more."""
+        """Close the simulation. All nodes stop where they are, and none of their code runs again."""
         self._check_idle()
         self._finalizer()
 
@@ -412,7 +414,7 @@ class World:
 
 
 def _dispose(scheduler: Scheduler) -> None:
-    """Free all that a world holds without running any of it (see :mod:`gostore.sim.graveyard`)."""
+    """Free everything that a simulation holds without running any of its code (see :mod:`gostore.sim.graveyard`)."""
     scheduler.dead = True
     if any(loop.unfinished for loop in scheduler.loops):
         graveyard.silence(scheduler.loops)
@@ -422,9 +424,9 @@ def _dispose(scheduler: Scheduler) -> None:
 
 
 def check_world(seed: Any, net: Any, processor: Any, trace_sink: Any, virtual_s_max: Any, callbacks_max: Any) -> None:
-    """What a world and the runs in it are made of, as a user gives it. Raises :class:`ConfigError`."""
+    """Validate the user's arguments for a simulation and its limits. Raises :class:`ConfigError` for a bad one."""
     if type(seed) not in (int, str):
-        raise ConfigError(f"seed = {seed!r}: expected a whole number or a text")
+        raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
     for name, value, kind in (("net", net, NetConfig), ("processor", processor, Processor)):
         if value is not None and not isinstance(value, kind):
             raise ConfigError(f"{name} = {value!r}: expected a {kind.__module__}.{kind.__name__}")
@@ -436,7 +438,7 @@ def check_world(seed: Any, net: Any, processor: Any, trace_sink: Any, virtual_s_
 
 
 def run(main: Callable[[World], Coroutine[Any, Any, T]], seed: int | str = 0, **options: Any) -> T:
-    """Run ``main(world)`` as a client's coroutine in a new world, close it and return the result."""
+    """Run ``main(world)`` on the client machine of a new :class:`World`, close it, and return the result."""
     with World(seed, **options) as world:
         return world.run(main(world))
 

@@ -294,7 +294,7 @@ def test_a_policy_that_never_returns_is_refused_before_anything_starts():
     [
         ({"nodes": "3"}, "nodes = '3': allowed are 1 to"),
         ({"nodes": True}, "nodes = True: allowed are 1 to"),
-        ({"seed": 1.5}, "seed = 1.5: expected a whole number or a text"),
+        ({"seed": 1.5}, "seed = 1.5: expected an integer or a string"),
         ({"seed": None}, "seed = None"),
         ({"timeout_s": "long"}, "timeout_s = 'long': expected a number above 0"),
         ({"policies": 5}, "policies = 5: expected slot -> class"),

@@ -76,7 +76,7 @@ def test_faults_add_to_it_and_clients_keep_their_own():
         ([], "at least one"),
         (lambda distance: 1, "takes 'distance'; there are rng, sender, receiver, message"),
         ({"eu": 1}, "a mapping of regions"),
-        ({"eu": {"us": 1}}, "no region; there are eu"),
+        ({"eu": {"us": 1}}, "not one of the regions eu"),
         ({"eu": {"eu": 1}, "us": {"us": 1}}, "add latency['eu']['us']"),
         (lambda: None, "from n1 to n2 = None"),
     ],

@@ -161,11 +161,11 @@ async def _divides(world):
 def test_a_world_cannot_be_stepped_from_inside():
     async def main(world):
         coroutine = asyncio.sleep(1)
-        with pytest.raises(SimulationError, match="stepping already"):
+        with pytest.raises(SimulationError, match="already running"):
             world.run(coroutine)
-        with pytest.raises(RuntimeError, match="driven by its world"):
+        with pytest.raises(RuntimeError, match="controlled by its simulation"):
             asyncio.get_running_loop().run_until_complete(asyncio.sleep(1))
-        with pytest.raises(SimulationError, match="stepping already"):
+        with pytest.raises(SimulationError, match="already running"):
             world.close()
 
     run(main)

@@ -254,7 +254,7 @@ def test_names():
         assert (await loop.getaddrinfo("b", 80, type=socket.SOCK_STREAM))[0][4] == ("10.0.0.2", 80)
         assert {i[4] for i in await loop.getaddrinfo("localhost", "80")} == {("127.0.0.1", 80)}
         assert (await loop.getnameinfo(("10.0.0.2", 80)))[0] == "b"
-        with pytest.raises(socket.gaierror, match="not known in this world"):
+        with pytest.raises(socket.gaierror, match="not known in this simulation"):
             await loop.getaddrinfo("example.org", 80)
         with pytest.raises(socket.gaierror):
             await loop.getaddrinfo("b", "http")
