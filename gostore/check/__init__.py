@@ -1,4 +1,9 @@
-"""Checks of recorded runs: linearizability, serializability of transactions, deliveries, invariants."""
+"""Checkers for recorded runs: linearizability, serializability, delivery order and invariants.
+
+:mod:`gostore.check.answer` provides the entry point ``gs.check``. :mod:`gostore.check.history` records the operations
+of clients, :mod:`gostore.check.models` has the sequential specifications they are checked against, and
+:mod:`gostore.check.formats` reads history files, including those of Jepsen.
+"""
 
 from __future__ import annotations
 

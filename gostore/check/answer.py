@@ -1,7 +1,7 @@
-"""One function for all checks: ``gs.check(cluster.history, "lock")``.
+"""The entry point for all checks, ``gs.check(cluster.history, "lock")``, and its result type.
 
-The answer is true if everything is correct. Otherwise its text is one sentence with the time and the seed, ``details``
-contains more, and ``space_time()`` shows the run at that moment.
+The result is true if the check passes. Otherwise its text is a one-sentence summary with the seed and the time,
+``details`` holds the full explanation, and ``space_time()`` draws the run at the time of the violation.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from gostore.core.errors import BadRequest
 
 
 class Lines(str):
-    """Text of several lines, which a notebook shows as it is."""
+    """A multi-line string whose ``repr`` is the text itself, so that a notebook shows it without quotes or escapes."""
 
     __slots__ = ()
 
@@ -38,10 +38,11 @@ class Lines(str):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Answer:
-    """The result of a check; true if everything is correct, false for a violation and for an unknown result.
+    """The result of ``gs.check``. It is true if the check passed, and false for a violation or an unknown result.
 
-    ``verdict``: ``linearizable``, ``serializable``, ``fine``, ``not`` (a violation) or ``unknown`` (not decided within
-    ``steps_max``, or events are missing).
+    ``verdict`` is ``linearizable``, ``serializable``, ``fine``, ``not`` (a violation) or ``unknown`` (not decided
+    within ``steps_max``, or events are missing). ``sentence`` is a one-line summary, and ``details`` the full
+    explanation.
     """
 
     verdict: str
@@ -51,15 +52,15 @@ class Answer:
     seed: int | str | None = None
     run: Any = None
     initial: Any = None
-    """What a register or store held at first, where the check found another value than the usual one."""
+    """The initial value of a register or store, if the check used one other than the model's default."""
     about: tuple[Any, ...] = ()
-    """The operations or deliveries that cannot all be right, as far as the check names them."""
+    """The operations or deliveries that contradict each other, if the check can identify them."""
     model: Any = None
-    """What the run was checked against."""
+    """The model or invariant against which the run was checked."""
 
     @property
     def fine(self) -> bool:
-        """Whether everything is correct; false if that is unknown."""
+        """Whether the check passed. This is false if the result is unknown."""
         return self.verdict not in ("not", "unknown")
 
     def __bool__(self) -> bool:
@@ -73,29 +74,29 @@ class Answer:
     __repr__ = __str__
 
     def turning_point(self) -> Any:
-        """The moment after which no order of messages could save the promise any more: when was it too late?
+        """Find the step after which the violation became unavoidable, whatever the order of the remaining messages.
 
-        For runs of a protocol class in a simulation. Raises :class:`BadRequest` if nothing is wrong, or no such run is
-        known.
+        This works for simulated runs of a protocol class. Raises :class:`BadRequest` if there is no violation, or if
+        the result does not come from such a run.
         """
         if self.run is None or not hasattr(self.run, "turning_point"):
-            raise BadRequest("this needs the run of a protocol class: gs.check(cluster, model)")
+            raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
         return self.run.turning_point(self.model)
 
     def situations(self) -> Any:
-        """What happened in this run, and what never did, although the classical mistakes need it.
+        """Report which of the situations that trigger common bugs occurred in this run, and which never did.
 
-        A class that forgets its vote passes each run in which no power fails. In a notebook, a button makes each
-        situation happen. Raises :class:`BadRequest` for a history that no cluster has recorded.
+        For example, a class that forgets its vote passes every run without a power cut. In a notebook, each situation
+        has a button that makes it happen. Raises :class:`BadRequest` if no cluster recorded the history.
         """
         if self.run is None or not hasattr(self.run, "situations"):
-            raise BadRequest("this needs the run of a protocol class: gs.check(cluster, model)")
+            raise BadRequest("situations() needs the run of a protocol class; use gs.check(cluster, model)")
         return self.run.situations(self.model)
 
     def space_time(self, **options: Any) -> Any:
-        """The space-time diagram of what led to the violation; if everything is correct, of the run.
+        """Return the space-time diagram of the events that led to the violation, or of the run if the check passed.
 
-        Raises :class:`BadRequest` if no cluster recorded it.
+        Raises :class:`BadRequest` if no cluster recorded the history.
         """
         if self.run is None:
             raise BadRequest("this history was not recorded by a cluster of this notebook, so there is no diagram")
@@ -115,20 +116,22 @@ def check(
 ) -> Answer:
     """Check a history, the deliveries of a protocol, or a cluster: ``gs.check(cluster.history, "register")``.
 
-    ``what`` and ``model``:
+    The meaning of ``model`` depends on ``what``:
 
-    * a history (``cluster.history`` or :class:`History`): whether it is linearizable. ``model`` is one of lock, queue,
-      set, log, counter, register and key_value, or a class of your own with ``step`` (``gostore.check.own``); by
-      default the model of the history.
-    * ``cluster.deliveries``: ``model`` is ``"order"``, ``"agreement"`` or ``"once"``.
-    * a cluster: any of these models, or a function that receives the user's objects by node name and returns a
-      description of what is wrong, or raises ``AssertionError``.
+    * A history (``cluster.history`` or :class:`History`) is checked for linearizability. ``model`` is one of lock,
+      queue, set, log, counter, register and key_value, or your own class with a ``step`` method (see
+      :mod:`gostore.check.own`). The default is the history's model.
+    * For ``cluster.deliveries``, ``model`` is ``"order"``, ``"agreement"`` or ``"once"``.
+    * For a cluster, ``model`` is any of the above, or an invariant: a function that receives the instances of your
+      class by node name, and reports a violation by returning its description or by raising ``AssertionError``.
 
-    ``kinds``: translates names of requests, for example ``{"grab": "acquire"}``. ``strict``: transactions must also
-    respect the order of real time. ``steps_max``: limit of the search; the verdict is ``unknown`` if it is reached.
+    ``kinds`` maps names of requests to operations of the model, for example ``{"grab": "acquire"}``. ``strict``
+    requires transactions to respect real-time order too (strict serializability). ``steps_max`` limits the search; if
+    it is reached, the verdict is ``unknown``.
 
-    ``initial``: what every key holds at first, for example 0. By default the history shows it: a register may begin
-    with any empty value, such as 0 or None, but a read of another value that was never written is an error.
+    ``initial`` is the initial value of every key, for example 0. By default it is inferred from the history: a register
+    may start with any empty value, such as 0 or None, but reading any other value that was never written is a
+    violation.
 
     Raises :class:`BadRequest` if the history contains operations that the model does not have.
     """
@@ -151,7 +154,7 @@ def _check(
             return _invariant(run, model)
         what = run.deliveries if model in _deliveries.CHECKS else run.history
     if callable(model):
-        raise BadRequest("a function over all nodes needs the cluster: gs.check(cluster, function)")
+        raise BadRequest("an invariant function needs the cluster itself; use gs.check(cluster, function)")
     if not isinstance(what, History):
         return _delivered(what, model or "order", run)
     if what.model == REQUESTS and model is None:
@@ -164,13 +167,13 @@ def _check(
     result = judge(
         history, model if history.model not in (TRANSACTIONS, REGISTERS) else None, strict, steps_max, initial
     )
-    first = getattr(result, "initial", MODELS_OWN)
-    first = None if first is MODELS_OWN else first
+    initial_value = getattr(result, "initial", MODELS_OWN)
+    initial_value = None if initial_value is MODELS_OWN else initial_value
     if result.fine:
         sentence = "fine: never two inside" if history.model == "lock" else result.text()
-        return Answer(result.verdict.value, sentence, seed=seed, run=run, initial=first)
+        return Answer(result.verdict.value, sentence, seed=seed, run=run, initial=initial_value)
     sentence, time_s, about = _explain(history, result)
-    return Answer(result.verdict.value, sentence, Lines(result.text()), time_s, seed, run, first, about)
+    return Answer(result.verdict.value, sentence, Lines(result.text()), time_s, seed, run, initial_value, about)
 
 
 def judge(
@@ -180,11 +183,11 @@ def judge(
     steps_max: int = STEPS_MAX,
     initial: Any = FROM_HISTORY,
 ) -> Linearizability | Serializability:
-    """The complete result for a history: linearizability, or serializability if it consists of transactions."""
+    """Check a history for linearizability, or for serializability if it has transactions. Return the full result."""
     if history.model == TRANSACTIONS:
         if initial not in (FROM_HISTORY, MODELS_OWN, None, []):
             raise BadRequest(
-                "the versions of a history of transactions show what was there at first; leave initial out"
+                "a history of transactions takes its initial state from the versions that were read; omit initial"
             )
         return check_serializable(history, strict=strict, steps_max=steps_max)
     if history.model == REGISTERS:
@@ -194,24 +197,27 @@ def judge(
 
 def _invariant(run: Any, function: Callable[[Any], object]) -> Answer:
     try:
-        wrong = broken(function, getattr(run, "running_apps", run.apps)())
+        violation = broken(function, getattr(run, "running_apps", run.apps)())
     except AssertionError as error:
-        wrong = str(error) or "an assertion failed"
+        violation = str(error) or "an assertion failed"
     seed = getattr(run, "seed", None)
-    if not wrong:
+    if not violation:
         return Answer("fine", "the invariant holds", seed=seed, run=run)
-    return Answer("not", wrong, seed=seed, run=run)
+    return Answer("not", violation, seed=seed, run=run)
 
 
 def broken(function: Callable[[Any], object], apps: Any) -> str:
-    """Why an invariant does not hold for the nodes' objects; empty if it holds. Raises what the invariant raises."""
-    wrong: Any = function(apps)
-    if str(getattr(wrong, "dtype", "")) == "bool":
-        wrong = bool(wrong.all())  # truth values of NumPy
-    if wrong is None or wrong is True:
+    """Evaluate an invariant on the nodes' objects. Return a description of the violation, or "" if it holds.
+
+    Exceptions of the invariant propagate.
+    """
+    result: Any = function(apps)
+    if str(getattr(result, "dtype", "")) == "bool":
+        result = bool(result.all())  # a NumPy boolean or boolean array
+    if result is None or result is True:
         return ""
-    if wrong and isinstance(wrong, str):
-        return wrong
+    if result and isinstance(result, str):
+        return result
     return f"{getattr(function, '__name__', 'the invariant')} does not hold"
 
 
@@ -222,16 +228,16 @@ def _delivered(given: Iterable[Any], name: str, run: Any) -> Answer:
     if forgotten := getattr(given, "forgotten", 0):
         sentence = f"the oldest {forgotten:,} deliveries were dropped, so the result is unknown; check a shorter run"
         return Answer("unknown", sentence, seed=seed, run=run)
-    found = _deliveries.CHECKS[name](list(given))
-    if found is None:
+    violation = _deliveries.CHECKS[name](list(given))
+    if violation is None:
         return Answer("fine", f"the deliveries pass the check {name!r}", seed=seed, run=run)
-    return Answer("not", found.text, time_s=found.time_s, seed=seed, run=run, about=found.about)
+    return Answer("not", violation.text, time_s=violation.time_s, seed=seed, run=run, about=violation.about)
 
 
-# one sentence
+# the one-sentence summary of a violation
 
 Told = tuple[str, float | None, tuple[Operation, ...]]
-"""What is wrong, when, and the operations that contradict each other."""
+"""The summary of a violation: (description, time in seconds, the operations that contradict each other)."""
 
 
 def _explain(history: History, result: Linearizability | Serializability) -> Told:
@@ -239,7 +245,7 @@ def _explain(history: History, result: Linearizability | Serializability) -> Tol
         first = result.anomalies[0] if result.anomalies else None
         return (first.text.splitlines()[0] if first else result.text()), None, ()
     if result.verdict is Verdict.UNKNOWN:
-        return "no answer within the budget of steps; a larger steps_max may give one", None, ()
+        return "the check found no answer within its step budget; try a larger steps_max", None, ()
     if result.model == "lock" and (both := _both_inside(history)) is not None:
         return both
     key = next(key for key in result.keys if key.verdict is Verdict.NOT)
@@ -247,7 +253,10 @@ def _explain(history: History, result: Linearizability | Serializability) -> Tol
 
 
 def _both_inside(history: History) -> Told | None:
-    """The first moment at which two clients surely hold the lock: between their entry and their leaving."""
+    """Describe the first time at which two clients certainly hold the same lock, or return None if there is none.
+
+    A client certainly holds the lock from the return of its acquire to the invocation of its release.
+    """
     inside: dict[Any, dict[Any, Operation]] = {}
     moments = [(o.returned, True, o) for o in history if o.outcome is Outcome.OK and o.kind in ("acquire", "enter")]
     moments += [
@@ -265,20 +274,25 @@ def _both_inside(history: History) -> Told | None:
     return None
 
 
-def _contrary(history: History, found: Counterexample, odd: Operation, first: Any) -> tuple[str, list[Operation]]:
-    """What was there before a read that is odd, and the operation that says so."""
-    shown, state = show_value(odd.result), found.states[0]
+def _expected_value(
+    history: History, counterexample: Counterexample, odd: Operation, first: Any
+) -> tuple[str, list[Operation]]:
+    """Describe the value that the read ``odd`` should have returned, and list the operation that shows it, if any.
+
+    The description is empty if no such value is found.
+    """
+    shown, state = show_value(odd.result), counterexample.states[0]
     ended = [o for o in history if o.known and o.key == odd.key and (o.returned or 0) < odd.invoked]
     ended.sort(key=lambda o: o.returned or 0, reverse=True)
     values = [(o, show_value(o.argument if o.kind == "write" else o.result)) for o in ended]
-    for near in (True, False):  # else what explains the state at their beginning
+    for near in (True, False):  # try the counterexample's operations, then those that explain its start state
         for kind in ("write", "read"):
             for operation, value in values:
-                fits = operation in found.operations if near else value == state
+                fits = operation in counterexample.operations if near else value == state
                 if operation.kind == kind and value != shown and fits:
                     who = "" if kind == "write" else f"{operation.process} had read "
                     return f"{who}{value}{' had been written' if kind == 'write' else ''}", [operation]
-    written = [state, *(show_value(o.argument) for o in found.operations if o.kind == "write")]
+    written = [state, *(show_value(o.argument) for o in counterexample.operations if o.kind == "write")]
     other = next((value for value in written if value != shown), None)
     if other is None:
         return "", []
@@ -286,27 +300,27 @@ def _contrary(history: History, found: Counterexample, odd: Operation, first: An
 
 
 def _impossible(history: History, key: KeyVerdict, first: Any) -> Told:
-    found = key.counterexample
-    if found is None:
+    counterexample = key.counterexample
+    if counterexample is None:
         return f"{key.operations} operations have no order that explains their results", None, ()
-    told = [o for o in found.operations if o.outcome is Outcome.OK]
-    last = max(told, key=lambda o: o.returned or 0) if told else found.operations[-1]
-    reads = [o for o in told if o.result is not None] or [last]
+    completed = [o for o in counterexample.operations if o.outcome is Outcome.OK]
+    last = max(completed, key=lambda o: o.returned or 0) if completed else counterexample.operations[-1]
+    reads = [o for o in completed if o.result is not None] or [last]
     odd = reads[-1]
     of = "" if key.key is None else f" of {show_value(key.key)}"
-    told_as = (
+    description = (
         show_operation(odd).replace(" -> ", f"{of} -> ", 1) if " -> " in show_operation(odd) else f"{odd.kind}{of}"
     )
     if odd.kind == "read" and odd.outcome is Outcome.OK:
-        there, source = _contrary(history, found, odd, first)
+        there, source = _expected_value(history, counterexample, odd, first)
         if there:
             what = f"{show_value(odd.result)}{of.replace(' of ', ' from ', 1)}"
-            about = (*(o for o in source if o not in found.operations), *found.operations)
+            about = (*(o for o in source if o not in counterexample.operations), *counterexample.operations)
             return f"{odd.process} read {what}, although {there}", odd.returned_s, about
-    others = [f"{o.process}'s {show_operation(o)}" for o in found.operations if o is not odd][-3:]
-    beside = f" beside {' and '.join(others)}" if others else ""
+    others = [f"{o.process}'s {show_operation(o)}" for o in counterexample.operations if o is not odd][-3:]
+    context = f" given {' and '.join(others)}" if others else ""
     return (
-        f"{odd.process}'s {told_as} is impossible{beside}; the state before was {found.states[0]}",
+        f"{odd.process}'s {description} is impossible{context}; the state before was {counterexample.states[0]}",
         odd.returned_s,
-        found.operations,
+        counterexample.operations,
     )

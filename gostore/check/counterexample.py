@@ -1,23 +1,25 @@
-"""Why a history is not linearizable, in as few operations as possible.
+"""Shrink a non-linearizable history to a minimal counterexample, and print it as a timeline.
 
-Three steps, each of which keeps the failure and is sound: whatever order the whole history had, the smaller problem
-would have one, too.
+Shrinking has three steps. Each keeps the violation and is sound: if the whole history had a linearization, the smaller
+problem would have one too.
 
-1. *The shortest prefix* that ends with a return and has no order. What returned later counts as open. The operation
-   that the search never placed is where to begin; as prefixes of what has an order have one, halving finds the end.
-2. *The latest start.* At a quiescent cut everything required has returned before anything that follows is invoked. All
-   states that the object can have there are enumerated; when they are few, the past is replaced by them. (Horn &
-   Kroening, "Faster linearizability checking via P-compositionality", FORTE 2015, cut by key; this cuts by time.) In
-   long histories that never come to rest the cut is made in the middle of things: the configurations there then say
-   which of the running operations have been placed.
-3. *Lifting.* Operation by operation (in halves first, as in Zeller & Hildebrandt, "Simplifying and isolating
-   failure-inducing input", TSE 2002) the constraint is lifted: a read is dropped, anything else becomes optional, which
-   means that it may have happened within its interval, with any result, or not at all. Operations whose lifting keeps
-   the failure do not matter; those that are left are the counterexample. Lifting more never removes an order, so one
-   pass leaves a set of which no member can be spared.
+1. *Shortest prefix.* Find the shortest prefix that ends with a return and has no linearization. Operations that
+   returned later count as open. Every prefix of a linearizable history is linearizable, so binary search finds the end,
+   starting at the first operation that the search could never place.
+2. *Latest start.* At a quiescent cut, every earlier required operation has returned before any later one is invoked.
+   All states that the object can have at the cut are enumerated. If there are few, they replace the operations before
+   the cut. (Horn & Kroening, "Faster linearizability checking via P-compositionality", FORTE 2015, split by key; this
+   splits by time.) A long history that is never quiescent is cut while operations are running; the configurations at
+   the cut then record which of those have been placed.
+3. *Lifting.* The constraints of operations are lifted, first for large groups and finally one by one (delta debugging:
+   Zeller & Hildebrandt, "Simplifying and isolating failure-inducing input", TSE 2002). A lifted read is dropped. Any
+   other lifted operation becomes optional: it may have taken effect within its interval, with any result, or not at
+   all. An operation is irrelevant if the violation remains after lifting it; the others form the counterexample.
+   Lifting more operations never removes a linearization, so one pass leaves a set in which every operation is
+   necessary.
 
-Steps 2 and 3 use searches with a budget. One that runs out counts as "may have an order", so the result is right in any
-case, and :attr:`Counterexample.minimal` says whether it is minimal.
+Steps 2 and 3 use searches with a budget. A search that exhausts its budget counts as "may be linearizable", so the
+counterexample is always valid. :attr:`Counterexample.minimal` reports whether it is also minimal.
 """
 
 from __future__ import annotations
@@ -31,36 +33,39 @@ from gostore.check.models import Model, show_operation, show_value
 from gostore.check.search import Budget, Configuration, Found, Item, Problem, Search, open_classes
 
 EXPLAIN_STEPS_MIN: Final = 300_000
+"""The minimum budget of model steps for shrinking one counterexample: about a second."""
 EXPLAIN_EACH: Final = 3
-"""Steps of the model for one explanation: about a second, or so many times what the verdict took."""
+"""Shrinking may take this many times the model steps that the verdict took, if that is above the minimum budget."""
 
 PROBE_STEPS_MIN: Final = 2_000
+"""The base budget of model steps for each trial search during shrinking."""
 PROBE_STEPS_EACH: Final = 50
-"""Steps for one question on the way: so many, and so many more for each operation that it is about."""
+"""Additional model steps that a trial search gets for each operation that it covers."""
 
 CUTS_MAX: Final = 8
-"""Quiescent cuts that are tried, from the latest. More: a longer way back to the operation that was forgotten."""
+"""The most quiescent cuts to try as the start of a counterexample, latest first. More finds earlier causes."""
 
 WINDOW_MAX: Final = 128
-"""Operations in a window between two moments of rest; a longer one is cut somewhere."""
+"""The most operations in a counterexample's window. Without a quiescent cut in this range, other cuts are tried."""
 
 STATES_MAX: Final = 3
-"""The most states at the start of a window that an explanation lists."""
+"""The most alternative start states that a counterexample may list. A cut with more states is skipped."""
 
 SHOWN_MAX: Final = 30
-"""Operations in a text; of a larger counterexample these are the last."""
+"""The most operations that are printed for a counterexample. A larger one shows only its last operations."""
 
 COLUMNS_MAX: Final = 90
-"""Width of the time line; more moments than fit are squeezed."""
+"""The maximum width of a printed timeline, in characters. Longer timelines are compressed to fit."""
 
 
 @dataclass(frozen=True, slots=True)
 class Counterexample:
-    """No order of ``operations`` explains their results.
+    """A small set of operations on one key that has no linearization: no order of them explains their results.
 
-    ``states``: what the object can have held before them, in words. ``others``: how many further operations run in the
-    same window; they do not matter: whether and when each of them happened, there is no order. ``minimal``: without any
-    one of ``operations`` there would be an order, as far as anything was searched.
+    ``states`` describes the states that the object can have had before these operations. ``others`` counts the other
+    operations in the same window; they are irrelevant, because there is no linearization whether and whenever they took
+    effect. ``minimal`` is true if shrinking ran to completion, so that removing any one of ``operations`` would allow a
+    linearization.
     """
 
     key: Any
@@ -70,7 +75,7 @@ class Counterexample:
     minimal: bool
 
     def text(self) -> str:
-        """A time line of the operations, and what it means."""
+        """Return the counterexample as text: a summary, the start states and a timeline of the operations."""
         name = "" if self.key is None else f"key {show_value(self.key)}: "
         count = len(self.operations)
         these = "this operation" if count == 1 else f"these {count} operations"
@@ -90,9 +95,10 @@ class Counterexample:
 
 
 def explain(key: Any, problem: Problem, stuck: int, budget: Budget) -> Counterexample:
-    """``stuck``: the first required operation that the exhausted search never placed (:attr:`Search.deepest`).
+    """Shrink the non-linearizable ``problem`` of one key to a counterexample.
 
-    ``budget`` bounds the explanation; without any, all operations of the prefix are the counterexample.
+    ``stuck`` is the index of the first required operation that the failed search never placed (:attr:`Search.deepest`).
+    ``budget`` bounds the work; with an empty budget, the counterexample contains all operations of the prefix.
     """
     problem = _shortest_prefix(problem, stuck, budget)
     best: Counterexample | None = None
@@ -105,19 +111,20 @@ def explain(key: Any, problem: Problem, stuck: int, budget: Budget) -> Counterex
             continue
         kept, minimal = _lift(problem, cut, starts, budget)
         operations = tuple(sorted((problem.items[i].operation for i in kept), key=lambda o: o.invoked))
-        found = Counterexample(key, operations, states, len(problem.items) - cut - len(kept), minimal)
+        candidate = Counterexample(key, operations, states, len(problem.items) - cut - len(kept), minimal)
         if any(not problem.items[i].call.reads for i in kept):
-            # A read beside a state explains little: look back until there is an operation that it contradicts.
-            return found if best is None or len(operations) <= len(best.operations) + 3 else best
-        best = best or found
-    assert best is not None, "the cut at 0 always answers"
+            # Reads and a start state alone explain little, so go back until a write that they contradict is included.
+            return candidate if best is None or len(operations) <= len(best.operations) + 3 else best
+        best = best or candidate
+    assert best is not None, "the cut at 0 always yields a counterexample"
     return best
 
 
 def _shortest_prefix(problem: Problem, stuck: int, left: Budget) -> Problem:
     low, high = stuck, len(problem.items) - 1
     while low < high:
-        # Mostly it ends where the search got stuck; it ends later when the results of later operations were to blame.
+        # The prefix usually ends where the search got stuck. It ends later if results of later operations are the
+        # cause.
         middle = stuck if low == stuck else (low + high) // 2
         prefix = _prefix(problem, middle)
         if _probe(prefix, [prefix.start], middle, left) is Found.NONE:
@@ -128,17 +135,17 @@ def _shortest_prefix(problem: Problem, stuck: int, left: Budget) -> Problem:
 
 
 def _probe(problem: Problem, starts: Sequence[Configuration], operations: int, left: Budget) -> Found:
-    """Search with a part of the budget; building the problem costs, too."""
+    """Run a trial search on part of the budget ``left``. Charge its steps and the cost of building the problem."""
     left.steps -= operations // 4
     part = left.part(PROBE_STEPS_MIN + PROBE_STEPS_EACH * operations)
     before = part.steps
-    found = Search(problem, part).run(starts)
+    result = Search(problem, part).run(starts)
     left.steps -= before - part.steps
-    return found
+    return result
 
 
 def _prefix(problem: Problem, last: int) -> Problem:
-    """The problem at the moment when ``last`` returned: the operations that ran then are open."""
+    """Return the problem as it was when item ``last`` returned. Operations that were still running become open."""
     end = problem.items[last].returned
     running = [item for item in problem.items[last + 1 :] if item.invoked < end]
     opened = [(group.call, invoked) for group in problem.open for invoked in group.invoked if invoked < end]
@@ -148,7 +155,7 @@ def _prefix(problem: Problem, last: int) -> Problem:
 
 
 def _cuts(items: Sequence[Item]) -> Iterator[int]:
-    """Where a window may begin: quiescent cuts, the latest first; in a long history any; and 0."""
+    """Yield candidate start indices of the window: quiescent cuts (latest first), others in a long history, then 0."""
     count = len(items)
     earliest, tried = items[-1].invoked, 0
     for cut in range(count - 1, max(count - WINDOW_MAX, 0), -1):
@@ -165,24 +172,27 @@ def _cuts(items: Sequence[Item]) -> Iterator[int]:
 
 
 def _starts(problem: Problem, cut: int, left: Budget) -> list[Configuration]:
-    """Every configuration at the cut; none when there was no time to find out."""
+    """Return every reachable configuration at the cut, or an empty list if the budget does not suffice."""
     if cut == 0:
         return [problem.start]
     probe = left.part(left.steps // 3)
     before = probe.steps
     search = Search(problem, probe, upto=cut, every=True)
-    found = search.run([problem.start])
+    result = search.run([problem.start])
     left.steps -= before - probe.steps
-    return list(dict.fromkeys(search.ends)) if found is Found.ORDER else []
+    return list(dict.fromkeys(search.ends)) if result is Found.ORDER else []
 
 
 def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Budget) -> tuple[list[int], bool]:
-    """The items of the window whose constraints suffice for the failure, and whether every question was answered."""
+    """Shrink the window that starts at ``cut`` by lifting the constraints of irrelevant operations.
+
+    Return the indices of the items that still cause the violation, and whether that set is known to be minimal.
+    """
     window = problem.items[cut:]
     lifted = [_lifted(problem.model, item) for item in window]
     starts = [(first - cut, mask, state, used) for first, mask, state, used in starts]
     kept = list(range(len(window)))
-    answered = True
+    minimal = True
     size = len(kept)
     while size:
         at = 0
@@ -193,18 +203,18 @@ def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Bud
             items = lifted.copy()
             for index in trial:
                 items[index] = window[index]
-            found = _probe(Problem(problem.model, items, problem.open), starts, len(window), left)
-            if found is Found.NONE:
+            result = _probe(Problem(problem.model, items, problem.open), starts, len(window), left)
+            if result is Found.NONE:
                 kept = trial
             else:
-                answered = answered and (size > 1 or found is Found.ORDER)
+                minimal = minimal and (size > 1 or result is Found.ORDER)
                 at += size
         size //= 2
-    return [cut + i for i in kept], answered
+    return [cut + i for i in kept], minimal
 
 
 def _lifted(model: Model, item: Item) -> Item:
-    """The item without its constraint."""
+    """Return the item with its constraint lifted: a read is dropped, and any other operation becomes optional."""
     if item.call.reads:
         return replace(item, call=replace(item.call, rank=0), dropped=True)
     return _optional(model, item)
@@ -216,22 +226,27 @@ def _optional(model: Model, item: Item) -> Item:
 
 
 def time_line(operations: Sequence[Operation]) -> list[str]:
-    """A line for each operation: process, what it was, and a bar from invocation to return (open ones have no end)."""
+    """Return one text line per operation, with its process, its description and a bar from invocation to return.
+
+    The bar of an operation with an unknown outcome has no right end.
+    """
     moments = sorted(m for o in operations for m in (o.invoked, o.returned) if m is not None)
     scale = min(3.0, COLUMNS_MAX / max(len(moments), 1))
     column = {moment: int(rank * scale) for rank, moment in enumerate(moments)}
     end = int(len(moments) * scale)
-    whats = [show_operation(operation) for operation in operations]
-    who = max((len(str(o.process)) for o in operations), default=0)
-    wide = max((len(what) for what in whats), default=0)
+    labels = [show_operation(operation) for operation in operations]
+    process_width = max((len(str(o.process)) for o in operations), default=0)
+    label_width = max((len(label) for label in labels), default=0)
     lines = []
-    for operation, what in zip(operations, whats, strict=True):
+    for operation, label in zip(operations, labels, strict=True):
         start = column[operation.invoked]
         if operation.outcome is Outcome.OK and operation.returned is not None:
             bar = "├" + "─" * max(column[operation.returned] - start - 1, 0) + "┤"
         else:
             bar = "├" + "─" * (end - start) + "…"
-        lines.append(f"{operation.process!s:>{who}}  {what:<{wide}}  {' ' * start}{bar}{_times(operation)}")
+        lines.append(
+            f"{operation.process!s:>{process_width}}  {label:<{label_width}}  {' ' * start}{bar}{_times(operation)}"
+        )
     return lines
 
 

@@ -1,4 +1,4 @@
-"""Cycles in a graph whose edges have kinds: what the search for anomalies of transactions needs."""
+"""Graph algorithms for finding transaction anomalies: strongly connected components and paths over typed edges."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Edge:
-    """``source`` comes before ``target``, because of the versions ``before`` and ``after`` of ``key``."""
+    """A dependency between two transactions: ``source`` must precede ``target`` in any serial order.
+
+    ``kind`` is the type of the dependency. It arises from the versions ``before`` and ``after`` of ``key``.
+    """
 
     source: int
     target: int
@@ -18,17 +21,17 @@ class Edge:
     before: int = 0
     after: int = 0
     phantom: bool = False
-    """The version appeared in a range that ``source`` had read (a predicate anti-dependency)."""
+    """Whether the version appeared in a key range that ``source`` had read (a predicate anti-dependency)."""
     why: str = ""
-    """The reason in words, where versions do not say it."""
+    """A description of the reason, for edges that are not explained by version numbers."""
 
 
 Graph = Mapping[int, Mapping[int, Mapping[str, Edge]]]
-"""source -> target -> kind -> edge."""
+"""A directed graph with typed edges, as nested mappings: source -> target -> kind -> edge."""
 
 
 def edges_of(graph: Graph, inside: Set[int], kind: str) -> Iterator[Edge]:
-    """The edges of this kind within a set of nodes, in the order of the graph."""
+    """Yield the edges of type ``kind`` that have both ends in ``inside``, in the graph's iteration order."""
     for source, targets in graph.items():
         if source in inside:
             for target, kinds in targets.items():
@@ -37,14 +40,14 @@ def edges_of(graph: Graph, inside: Set[int], kind: str) -> Iterator[Edge]:
 
 
 def components(graph: Graph, kinds: Sequence[str]) -> list[frozenset[int]]:
-    """The strongly connected components with more than one node, along edges of these kinds.
+    """Return the strongly connected components with more than one node, using only edges of the given kinds.
 
-    Tarjan, "Depth-first search and linear graph algorithms", SIAM J. Comput. 1972, without recursion.
+    This is an iterative form of Tarjan, "Depth-first search and linear graph algorithms", SIAM J. Comput. 1972.
     """
     number: dict[int, int] = {}
     low: dict[int, int] = {}
     pending: dict[int, None] = {}
-    found: list[frozenset[int]] = []
+    result: list[frozenset[int]] = []
 
     def enter(node: int) -> tuple[int, Iterator[int]]:
         number[node] = low[node] = len(number)
@@ -63,16 +66,16 @@ def components(graph: Graph, kinds: Sequence[str]) -> list[frozenset[int]]:
                 if low[node] == number[node]:
                     members = _pop_from(pending, node)
                     if len(members) > 1:
-                        found.append(members)
+                        result.append(members)
             elif target not in number:
                 stack.append(enter(target))
             elif target in pending:
                 low[node] = min(low[node], number[target])
-    return found
+    return result
 
 
 def _pop_from(pending: dict[int, None], node: int) -> frozenset[int]:
-    """Take off everything that was entered since ``node``, and it."""
+    """Pop ``node`` and all nodes above it from the stack of Tarjan's algorithm, and return them as one component."""
     members: list[int] = []
     while not members or members[-1] != node:
         members.append(pending.popitem()[0])
@@ -82,27 +85,28 @@ def _pop_from(pending: dict[int, None], node: int) -> frozenset[int]:
 def shortest_path(
     graph: Graph, inside: Set[int], source: int, target: int, kinds: Sequence[str], needed: str | None = None
 ) -> list[Edge] | None:
-    """The fewest edges of these kinds (the first kinds preferred) from ``source`` to ``target``.
+    """Return a shortest path from ``source`` to ``target`` within the nodes ``inside``, or None if there is none.
 
-    With ``needed``, one edge of that kind at least is on the way; such a way may pass a node twice.
+    The path uses only edges of ``kinds``, and prefers those listed first. If ``needed`` is given, the path must include
+    an edge of that kind; it may then visit a node twice.
     """
     begin = (source, needed is None)
-    came: dict[tuple[int, bool], tuple[tuple[int, bool], Edge] | None] = {begin: None}
+    parents: dict[tuple[int, bool], tuple[tuple[int, bool], Edge] | None] = {begin: None}
     queue = deque([begin])
     while queue:
-        place = queue.popleft()
-        if place == (target, True):
+        state = queue.popleft()
+        if state == (target, True):
             path: list[Edge] = []
-            while (step := came[place]) is not None:
-                place, edge = step
+            while (step := parents[state]) is not None:
+                state, edge = step
                 path.append(edge)
             return path[::-1]
-        node, has = place
+        node, has_needed = state
         for neighbour, edges in graph.get(node, {}).items():
             if neighbour in inside:
                 for kind in kinds:
-                    after = (neighbour, has or kind == needed)
-                    if kind in edges and after not in came:
-                        came[after] = (place, edges[kind])
+                    after = (neighbour, has_needed or kind == needed)
+                    if kind in edges and after not in parents:
+                        parents[after] = (state, edges[kind])
                         queue.append(after)
     return None

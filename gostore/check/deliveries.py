@@ -1,6 +1,7 @@
-"""Checks of the values that nodes delivered to their application: order and agreement.
+"""Checks of broadcast properties on the values that nodes delivered: total order, agreement and no duplication.
 
-A delivery has ``node``, ``value`` and ``time_s`` (``gostore.protocol`` records them with ``me.deliver``).
+A delivery has ``node``, ``value`` and ``time_s``. A protocol records one by calling ``me.deliver`` (see
+:mod:`gostore.protocol`).
 """
 
 from __future__ import annotations
@@ -16,6 +17,8 @@ from gostore.check.models import Frozen, freeze, show_value
 
 
 class Delivery(Protocol):
+    """The interface of a delivery record: ``node`` delivered ``value`` to its application at ``time_s``."""
+
     @property
     def node(self) -> str: ...
     @property
@@ -26,7 +29,7 @@ class Delivery(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Wrong:
-    """A sentence, when it became true, and the deliveries that contradict each other."""
+    """A violation of a delivery property: its description, its time, and the deliveries that contradict each other."""
 
     text: str
     time_s: float | None = None
@@ -34,7 +37,7 @@ class Wrong:
 
 
 def by_node(deliveries: Iterable[Delivery]) -> dict[str, list[Delivery]]:
-    """Node -> its deliveries, in their order."""
+    """Group the deliveries by node, keeping their order."""
     nodes: dict[str, list[Delivery]] = {}
     for delivery in deliveries:
         nodes.setdefault(delivery.node, []).append(delivery)
@@ -42,22 +45,22 @@ def by_node(deliveries: Iterable[Delivery]) -> dict[str, list[Delivery]]:
 
 
 def order(deliveries: Sequence[Delivery]) -> Wrong | None:
-    """All nodes deliver in one order: of any two that deliver the same two values, neither swaps them.
+    """Check total order: no two nodes deliver the same two values in opposite orders. Return a violation or None.
 
-    Equal values are matched one by one. If a node has fewer of them, it may have missed the last or the first.
+    Repeated values are matched one to one. A node that has fewer of them may have missed either the first or the last.
     """
     lists = by_node(deliveries)
     values = {node: [freeze(delivery.value) for delivery in own] for node, own in lists.items()}
     from_first = {node: _numbered(own) for node, own in values.items()}
     from_last = {node: _numbered(own[::-1])[::-1] for node, own in values.items()}
-    for one, node in combinations(lists, 2):
-        swapped = _swapped(from_first[one], from_first[node])
-        if swapped is not None and _swapped(from_last[one], from_last[node]) is not None:
-            first, second = (lists[node][place] for place in swapped)
+    for other, node in combinations(lists, 2):
+        swapped = _swapped(from_first[other], from_first[node])
+        if swapped is not None and _swapped(from_last[other], from_last[node]) is not None:
+            first, second = (lists[node][index] for index in swapped)
             pair = (freeze(first.value), freeze(second.value))
-            theirs = [delivery for delivery in lists[one] if freeze(delivery.value) in pair]
+            theirs = [delivery for delivery in lists[other] if freeze(delivery.value) in pair]
             return Wrong(
-                f"{node} delivered {show_value(first.value)} before {show_value(second.value)}, {one} the other way "
+                f"{node} delivered {show_value(first.value)} before {show_value(second.value)}, {other} the other way "
                 "round",
                 second.time_s,
                 (*theirs, first, second),
@@ -66,32 +69,35 @@ def order(deliveries: Sequence[Delivery]) -> Wrong | None:
 
 
 def _numbered(values: Sequence[Frozen]) -> list[tuple[Frozen, int]]:
-    """Each value with how often it came before."""
+    """Pair each value with the number of its earlier occurrences, which makes repeated values distinct."""
     times: Counter[Frozen] = Counter()
-    found = []
+    numbered = []
     for value in values:
-        found.append((value, times[value]))
+        numbered.append((value, times[value]))
         times[value] += 1
-    return found
+    return numbered
 
 
 def _swapped(one: Sequence[Any], other: Sequence[Any]) -> tuple[int, int] | None:
-    """The places in ``other`` of the first two items that ``one`` has the other way round. Items are unique."""
+    """Return the indices in ``other`` of the first two items that ``one`` has in the opposite order, or None.
+
+    The items of each sequence must be unique.
+    """
     if all(map(operator.eq, one, other)):
         return None
-    places = {item: place for place, item in enumerate(one)}
+    index_by_item = {item: index for index, item in enumerate(one)}
     latest = None
     for number, item in enumerate(other):
-        if item not in places:
+        if item not in index_by_item:
             continue
-        if latest is not None and places[item] < places[other[latest]]:
+        if latest is not None and index_by_item[item] < index_by_item[other[latest]]:
             return latest, number
         latest = number
     return None
 
 
 def agreement(deliveries: Sequence[Delivery]) -> Wrong | None:
-    """Every node that delivers anything delivers the same values."""
+    """Check agreement: all nodes that deliver anything deliver the same set of values. Return a violation or None."""
     lists = by_node(deliveries)
     values = {node: {freeze(d.value): d for d in own} for node, own in lists.items()}
     for node, own in values.items():
@@ -105,7 +111,10 @@ def agreement(deliveries: Sequence[Delivery]) -> Wrong | None:
 
 
 def once(deliveries: Sequence[Delivery]) -> Wrong | None:
-    """No node delivers a value twice. (Equal values that were sent twice need a number of their own.)"""
+    """Check that no node delivers a value twice. Return a violation or None.
+
+    If equal values are sent twice on purpose, the protocol must make them distinct, for example by numbering them.
+    """
     for node, own in by_node(deliveries).items():
         seen: dict[Frozen, Delivery] = {}
         for delivery in own:

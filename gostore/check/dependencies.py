@@ -1,20 +1,21 @@
-"""The direct serialization graph of transactions (Adya, Liskov & O'Neil, "Generalized isolation level definitions",
-ICDE 2000, section 4.4), and what can be said without following a cycle.
+"""Build the direct serialization graph of a history of transactions, and detect anomalies that need no cycle search.
 
-Edges, each from the transaction that must come first:
+The graph is defined in Adya, Liskov & O'Neil, "Generalized isolation level definitions", ICDE 2000, section 4.4. An
+edge from A to B means that transaction A must precede transaction B:
 
-* ``ww``: it wrote a version, the other wrote the next one of the same key;
-* ``wr``: it wrote a version that the other read;
-* ``rw``: it read a version that the other's write replaced (anti-dependency);
-* ``rt``: it had returned before the other was invoked (only for *strict* serializability).
+* ``ww``: A wrote a version, and B wrote the next version of the same key;
+* ``wr``: A wrote a version that B read;
+* ``rw``: A read a version that B replaced (an anti-dependency);
+* ``rt``: A returned before B was invoked (only for *strict* serializability).
 
-A range that was read counts as a read of every key in it: of those that were not there, as version 0; so phantoms are
-anti-dependencies like others.
+A range read counts as a read of every key in the range, with version 0 for absent keys. Phantoms are therefore ordinary
+anti-dependencies.
 
-Everything that writes while the history is recorded has to be in it. Transactions of unknown outcome count once
-somebody saw them: where a version was written by no transaction that is known to have committed, and exactly one of
-unknown outcome can have written it, it was that one. Otherwise the version gets an unnamed writer
-(for example of what was there before the history began), as its versions and their order are known, too.
+The history must include every transaction that writes while it is recorded. A transaction with an unknown outcome
+counts as committed once its write has been read: if no committed transaction wrote a version, and exactly one with an
+unknown outcome can have written it, then that one is the writer. Otherwise the version gets an unnamed writer (for
+example, for data that existed before the history began), because the version and its position in the version order are
+still known.
 """
 
 from __future__ import annotations
@@ -33,7 +34,12 @@ from gostore.check.transactions import Access, Transaction
 
 @dataclass(slots=True)
 class Dependencies:
-    """``names`` of the nodes; the graph; anomalies seen on the way as (name, text); ``doubts``: why "unknown"."""
+    """The dependency graph of a history of transactions, with the findings from building it.
+
+    ``names`` holds the transaction name of each graph node. ``anomalies`` holds (name, description) for each anomaly
+    that needs no cycle. ``doubts`` lists the missing information that makes the verdict "unknown" if there is no
+    anomaly.
+    """
 
     names: list[str]
     graph: dict[int, dict[int, dict[str, Edge]]] = field(default_factory=dict)
@@ -50,30 +56,31 @@ class Dependencies:
 
 
 class _Builder:
-    """Builds the graph of one history; nodes are positions in the list of transactions, unnamed writers follow."""
+    """Builds the dependency graph of one history. A graph node is a transaction's index; unnamed writers follow."""
 
     def __init__(self, transactions: Sequence[Transaction]) -> None:
         self.transactions = transactions
         self.result = Dependencies([t.name for t in transactions])
         self.committed = [t.outcome is Outcome.OK for t in transactions]
         self.writers: dict[str, dict[int, int]] = {}
-        """key -> version -> node, of what was committed and is final."""
+        """The writer of each committed version that is final in its transaction: key -> version -> graph node."""
         self.passing: dict[tuple[str, int], int] = {}
-        """(key, version) -> node: overwritten in the same transaction."""
+        """Intermediate versions, which their own transaction overwrote: (key, version) -> graph node."""
         self.aborted: dict[tuple[str, int], int] = {}
         self.deleted: dict[str, list[int]] = {}
         self.unresolved: dict[str, list[int]] = {}
-        """key -> nodes of unknown outcome that wanted to write it."""
+        """For each key, the transactions with an unknown outcome that tried to write it."""
         self.later: dict[str, list[int]] = {}
-        """key -> nodes that wrote it after every version with a number, in an unknown order."""
+        """For each key, the transactions that wrote it after all numbered versions, in an unknown order."""
         self.refused: dict[str, list[int]] = {}
-        """key -> nodes that failed and would have written it, without a version."""
+        """For each key, the aborted transactions that tried to write it and got no version."""
 
     def build(self, *, strict: bool) -> Dependencies:
         for node in range(len(self.transactions)):
             self._enter_writes(node)
         known = -1
-        while known != sum(self.committed):  # a transaction that turns out to have committed has reads, too
+        # repeat, because a transaction that turns out to have committed adds its reads
+        while known != sum(self.committed):
             known = sum(self.committed)
             for key, versions in self._versions_read().items():
                 began_absent = 0 in versions and key not in self.deleted
@@ -91,7 +98,7 @@ class _Builder:
                 self.result.add(Edge(source, target, "rt"))
         return self.result
 
-    # the writer of each version
+    # finding the writer of each version
 
     def _enter_writes(self, node: int) -> None:
         transaction = self.transactions[node]
@@ -131,18 +138,22 @@ class _Builder:
             self.deleted.setdefault(key, []).append(version)
 
     def _versions_read(self) -> dict[str, dict[int, int]]:
-        """key -> version -> when the first committed transaction that read it had returned."""
-        seen: dict[str, dict[int, int]] = {}
+        """Map each key and version that committed transactions read to the earliest return among those readers."""
+        first_return: dict[str, dict[int, int]] = {}
         for node, transaction in enumerate(self.transactions):
             if self.committed[node]:
                 returned = sys.maxsize if transaction.returned is None else transaction.returned
                 for read in transaction.reads:
-                    versions = seen.setdefault(read.key, {})
+                    versions = first_return.setdefault(read.key, {})
                     versions[read.version or 0] = min(versions.get(read.version or 0, sys.maxsize), returned)
-        return seen
+        return first_return
 
     def _find_writer(self, key: str, version: int, seen: int, *, began_absent: bool) -> None:
-        """Find the transaction that wrote a version, which another one had read by the position ``seen``."""
+        """Infer and record the writer of a version that no transaction is known to have written.
+
+        ``seen`` is the position in the history by which the version had been read. ``began_absent`` is true if the key
+        is known to have been absent initially.
+        """
         written = self.writers.get(key, {})
         if version in written or (key, version) in self.passing or (key, version) in self.aborted:
             return
@@ -158,13 +169,15 @@ class _Builder:
             return
         if candidates:
             names = ", ".join(self.result.names[node] for node in candidates[:5])
-            self.result.doubts.append(f"version {version} of {key} may be of a transaction of unknown outcome: {names}")
+            self.result.doubts.append(
+                f"version {version} of {key} may be from a transaction of unknown outcome: {names}"
+            )
         elif not there_before:
             self.result.doubts.append(f"version {version} of {key} was read, but its writer is unknown")
         self.result.names.append(f"(unnamed writer of version {version} of {key})")
         self._install(len(self.result.names) - 1, key, version)
 
-    # what follows from it
+    # deriving the edges
 
     def _add_version_order(self) -> None:
         self._order = {key: sorted(versions) for key, versions in self.writers.items()}
@@ -178,7 +191,7 @@ class _Builder:
                     self.result.add(Edge(self.writers[key][last[0]], node, "ww", key, last[0], last[0] + 1))
 
     def _reads(self, transaction: Transaction) -> Iterator[Access]:
-        """The versions that it read, and the keys that it found to be absent."""
+        """Yield the versions that a transaction read, then version 0 for each key that its range reads found absent."""
         yield from transaction.reads
         own = {access.key for access in (*transaction.reads, *transaction.writes)}
         for start, end in transaction.ranges:
@@ -190,7 +203,7 @@ class _Builder:
     def _add_read(self, node: int, read: Access, *, phantom: bool) -> None:
         key, version = read.key, read.version or 0
         if version == 0 and key in self.deleted:
-            # Nothing was there: before the first write, or after one of the deletions. The history does not show which.
+            # The key was absent, either before its first write or after a deletion. The history does not show which.
             self.result.doubts.append(f"{self.result.names[node]} found no {key}, which was also deleted")
             return
         writer = self.writers.get(key, {}).get(version)
@@ -204,21 +217,23 @@ class _Builder:
             self.result.anomalies.append(("G1b", f"{text} itself replaced before it committed"))
         if writer is not None:
             self.result.add(Edge(writer, node, "wr", key, version, version))
-        place = bisect_right(order, version)
-        if place < len(order):
-            self.result.add(Edge(node, self.writers[key][order[place]], "rw", key, version, order[place], phantom))
+        next_index = bisect_right(order, version)
+        if next_index < len(order):
+            self.result.add(
+                Edge(node, self.writers[key][order[next_index]], "rw", key, version, order[next_index], phantom)
+            )
         else:
             for after in self.later.get(key, ()):
                 self.result.add(Edge(node, after, "rw", key, version, version + 1))
 
 
 def dependencies(transactions: Sequence[Transaction], *, strict: bool = False) -> Dependencies:
-    """The graph of a history. ``strict``: with real-time edges."""
+    """Build the dependency graph of the transactions. With ``strict``, include real-time edges."""
     return _Builder(transactions).build(strict=strict)
 
 
 class Timed(Protocol):
-    """A transaction with its place in time."""
+    """The interface of a transaction with an outcome and the history positions of its invocation and return."""
 
     @property
     def invoked(self) -> int: ...
@@ -229,10 +244,10 @@ class Timed(Protocol):
 
 
 def real_time(transactions: Sequence[Timed]) -> Iterator[tuple[int, int]]:
-    """Pairs (returned before, invoked after) whose transitive closure is the real-time order.
+    """Yield index pairs (a, b) such that transaction a returned before transaction b was invoked.
 
-    ``latest`` holds the transactions that have returned and precede no other that has returned: edges from the others
-    follow.
+    The transitive closure of the pairs is the real-time order. Pairs start only at the returned transactions that
+    precede no other returned one (``latest``); the rest follows by transitivity.
     """
     moments = [(t.invoked, False, node) for node, t in enumerate(transactions)]
     moments += [

@@ -1,17 +1,17 @@
-"""Registers and texts whose written values differ: judged without a search, in O(n log n).
+"""An O(n log n) linearizability check for registers and appendable strings whose written values are unique.
 
-A read of a value that was written once names the write that it saw. A *version* is such a write with its reads.
-Versions that follow each other at once (a compare-and-set replaces the value that it expected, an append extends the
-text that was there) form a *block*. In any order that explains the results, nothing interrupts a block, so a block has
-to come before another one if any of its operations returned before one of the other's was invoked. No order exists if
-two blocks have to come before each other; if all written values differ, this is the only obstacle (Gibbons and Korach,
-"Testing shared memories", SIAM J. Comput. 26(4), 1997; there, a block is a single version).
+If a value was written only once, a read of it identifies the write that it saw. A *version* is such a write together
+with its reads. Versions that must follow each other directly (a compare-and-set replaces the value it expected, an
+append extends the previous string) form a *block*. No other operation interrupts a block in any linearization, so one
+block must precede another if any of its operations returned before one of the other's was invoked. There is no
+linearization if two blocks must precede each other. If all written values are unique, that is the only obstacle
+(Gibbons and Korach, "Testing shared memories", SIAM J. Comput. 26(4), 1997, where a block is a single version).
 
-Values that were written several times are passed over. What remains can still prove that there is no order.
+Values that were written more than once are ignored. The remaining ones can still prove a violation.
 
-This is asked when the search (``gostore.check.search``) has used up its steps. That needs many operations at the same
-time: fifty clients append a word to one text at once, and a read afterwards shows all fifty. The search would have to
-try their orders; the text that was read tells it.
+This check is the fallback for when the general search (:mod:`gostore.check.search`) exhausts its budget, which takes
+many concurrent operations. For example, fifty clients append a word to one string concurrently, and a later read shows
+all fifty words. The search would have to try their orders, but the string that was read reveals the order directly.
 """
 
 from __future__ import annotations
@@ -26,48 +26,51 @@ from gostore.check.history import Operation, Outcome
 from gostore.check.models import Call, Frozen, KeyValueText, Model, Register, freeze
 
 NEVER: Final = sys.maxsize
-"""When an operation returned that did not: after all others."""
+"""The return position used for an operation with an unknown outcome. It sorts after all real positions."""
 
 
 @dataclass(slots=True, eq=False)
 class Version:
-    """A value that the object held once, if it is ``certain``, and the operations that wrote and read it."""
+    """One value of a register or string, with the operations that wrote and read it.
+
+    ``certain`` is true if the object is known to have held this value only once.
+    """
 
     writer: Operation | None = None
-    """None: it was there at first, or one of ``writers`` wrote it."""
+    """The write that created this version. None for the initial value, or if it is an unknown one of ``writers``."""
     reads: list[Operation] = field(default_factory=list)
     previous: Version | None = None
-    """The version that this one replaced or extended, where that is known."""
+    """The version that this one replaced or extended, if known."""
     certain: bool = True
     writers: tuple[Operation, ...] = ()
 
     @property
     def operations(self) -> list[Operation]:
-        """The write and its reads."""
+        """The write of this version, if known, followed by its reads."""
         return [self.writer, *self.reads] if self.writer is not None else self.reads
 
     @property
     def certain_previous(self) -> Version | None:
-        """The same, if that version was there only once."""
+        """The version that this one replaced or extended, if the object held that value only once; otherwise None."""
         return self.previous if self.previous is not None and self.previous.certain else None
 
     @property
     def history(self) -> list[Operation]:
-        """Every operation that may have written this version or one that it replaced or extended."""
-        found: dict[Version, None] = {}
+        """All operations that may have written this version or any of its predecessors."""
+        chain: dict[Version, None] = {}
         version: Version | None = self
-        while version is not None and version not in found:
-            found[version] = None
+        while version is not None and version not in chain:
+            chain[version] = None
             version = version.previous
-        return [writer for version in found for writer in version.writers]
+        return [writer for version in chain for writer in version.writers]
 
 
 class _AmbiguousError(Exception):
-    """The values do not show which write a read saw."""
+    """The values do not identify which write a read saw, so this check cannot decide."""
 
 
 class _ContradictionError(Exception):
-    """No order explains these operations."""
+    """The history is not linearizable. ``operations`` holds the operations that prove it."""
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         super().__init__()
@@ -75,7 +78,11 @@ class _ContradictionError(Exception):
 
 
 def contradiction(model: Model, operations: Sequence[Operation]) -> list[Operation] | None:
-    """Operations of one key that have no order; an empty list if all have one; None if the values do not tell."""
+    """Check the operations of one key for linearizability by matching each read to the unique write that it saw.
+
+    Return operations that have no linearization, an empty list if the history is linearizable, or None if the values do
+    not decide the question.
+    """
     if not isinstance(model, Register | KeyValueText):
         return None
     calls = [(o, model.call(o)) for o in operations if o.outcome is not Outcome.FAIL]
@@ -87,20 +94,20 @@ def contradiction(model: Model, operations: Sequence[Operation]) -> list[Operati
         _check_blocks(_blocks(versions.existing()))
     except _AmbiguousError:
         return None
-    except _ContradictionError as found:
-        return found.operations
+    except _ContradictionError as error:
+        return error.operations
     return [] if versions.exact else None
 
 
-# which write a read saw
+# matching reads to writes
 
 
 class _Registers:
-    """Versions by their value."""
+    """The versions of one register, indexed by value."""
 
     def __init__(self, model: Register, calls: Iterable[tuple[Operation, Call]]) -> None:
         self.exact = True
-        """Whether every value was written once."""
+        """Whether the versions capture the whole history: no value was written twice, and no compare-and-set failed."""
         self.first = Version()
         self._versions: dict[Frozen, Version] = {model.initial: self.first}
         self._expected: dict[Version, Frozen] = {}
@@ -116,8 +123,8 @@ class _Registers:
                     version.writers += (operation,)
 
     def read(self, operation: Operation, call: Call) -> None:
-        """Enter a read in the version that it saw."""
-        if call.kind == "cas":  # it was refused, and tells only what was not there
+        """Add a read to the version that it saw. Raises :class:`_ContradictionError` if the value was never written."""
+        if call.kind == "cas":  # a failed compare-and-set only shows which value the register did not hold
             self.exact = False
             return
         version = self._versions.get(call.result)
@@ -126,8 +133,12 @@ class _Registers:
         version.reads.append(operation)
 
     def existing(self) -> list[Version]:
-        """Those written by a known operation, those that were seen, and what these replaced."""
-        found: dict[Version, None] = {self.first: None} if self.first.certain else {}
+        """Return the unique versions that certainly existed.
+
+        These are the initial version, those that were acknowledged or read, and those that a compare-and-set among them
+        replaced.
+        """
+        existing: dict[Version, None] = {self.first: None} if self.first.certain else {}
         pending = [
             version
             for version in self._versions.values()
@@ -135,18 +146,20 @@ class _Registers:
         ]
         while pending:
             version = pending.pop()
-            found[version] = None
+            existing[version] = None
             if version in self._expected and version.previous is None:
                 version.previous = self._versions.get(self._expected[version])
-                if version.previous is None:  # it replaced a value that never was
-                    raise _ContradictionError(o for one in self._versions.values() for o in (*one.writers, *one.reads))
+                if version.previous is None:  # the compare-and-set replaced a value that was never written
+                    raise _ContradictionError(
+                        o for other in self._versions.values() for o in (*other.writers, *other.reads)
+                    )
                 if version.previous.certain:
                     pending.append(version.previous)
-        return list(found)
+        return list(existing)
 
 
 class _Texts:
-    """Versions by the whole text. What was appended last is found at its end."""
+    """The versions of one appendable string, indexed by the whole string. Its suffix identifies the latest append."""
 
     def __init__(self, model: KeyValueText, calls: Iterable[tuple[Operation, Call]]) -> None:
         self.exact = True
@@ -155,7 +168,7 @@ class _Texts:
         self._puts: dict[Frozen, list[Operation]] = {}
         self._appends: dict[str, list[Operation]] = {}
         self._placed: dict[int, tuple[Version, Operation]] = {}
-        """Of each write that was seen: its version, and the read that saw it first."""
+        """Maps the id of each write that a read observed to its version and the first read that observed it."""
         if model.initial not in ("", None):
             raise _AmbiguousError
         for operation, call in calls:
@@ -167,7 +180,7 @@ class _Texts:
         self._lengths = sorted({len(text) for text in self._appends})
 
     def read(self, operation: Operation, call: Call) -> None:
-        """Enter a read in the version that it saw: follow its text from the end to a version that is known."""
+        """Add a read to the version that it saw, stripping appends from its string until a known version is left."""
         text = call.result
         new: list[Version] = []
         while text not in self._texts:
@@ -178,7 +191,8 @@ class _Texts:
             new.append(version)
             if rest is None:
                 break
-            text = rest if rest or self._texts.get("") is self.first else None  # an append to nothing
+            # the first append went to an absent value
+            text = rest if rest or self._texts.get("") is self.first else None
         else:
             if new:
                 new[-1].previous = self._texts[text]
@@ -186,37 +200,37 @@ class _Texts:
             version.certain = version.writer is not None or version.certain_previous is not None
         for version in new:
             if version.writer is not None:
-                other, seen = self._placed.setdefault(id(version.writer), (version, operation))
-                if other is not version:  # one write, behind two different texts
-                    known = self._texts[freeze(seen.result)]
-                    raise _ContradictionError([*new[0].history, operation, *known.history, seen])
+                other, first_read = self._placed.setdefault(id(version.writer), (version, operation))
+                if other is not version:  # the same write appears after two different prefixes
+                    known = self._texts[freeze(first_read.result)]
+                    raise _ContradictionError([*new[0].history, operation, *known.history, first_read])
         version = new[0] if new else self._texts[text]
         version.reads.append(operation)
         self.exact = self.exact and version.certain
 
     def _latest(self, text: Frozen, read: Operation) -> tuple[list[Operation], str | None]:
-        """The writes that may have made this text, and what was there before an append."""
+        """Return the writes that may have produced ``text``, and the string before the append (None for a put)."""
         endings = [text[-n:] for n in self._lengths if n <= len(text)] if isinstance(text, str) else []
-        found = [ending for ending in endings if ending in self._appends]
-        if text in self._puts and not found:
+        suffixes = [ending for ending in endings if ending in self._appends]
+        if text in self._puts and not suffixes:
             return self._puts[text], None
-        if not found:
+        if not suffixes:
             raise _ContradictionError([read])
-        if len(found) > 1 or text in self._puts:
+        if len(suffixes) > 1 or text in self._puts:
             raise _AmbiguousError
-        return self._appends[found[0]], text[: -len(found[0])]
+        return self._appends[suffixes[0]], text[: -len(suffixes[0])]
 
     def existing(self) -> list[Version]:
-        """Those that were there once, and one for each write that was never read."""
-        found = [version for version in self._texts.values() if version.certain]
+        """Return the versions that existed exactly once, plus one for each unread, unique acknowledged write."""
+        versions = [version for version in self._texts.values() if version.certain]
         for writers in (*self._puts.values(), *self._appends.values()):
             self.exact = self.exact and len(writers) == 1
             if len(writers) == 1 and writers[0].outcome is Outcome.OK and id(writers[0]) not in self._placed:
-                found.append(Version(writers[0], writers=(writers[0],)))
-        return found
+                versions.append(Version(writers[0], writers=(writers[0],)))
+        return versions
 
 
-# whether the versions have an order
+# checking whether the versions can be ordered
 
 
 def _blocks(versions: Sequence[Version]) -> list[list[Version]]:
@@ -234,27 +248,32 @@ def _blocks(versions: Sequence[Version]) -> list[list[Version]]:
             while block[-1] in followers:
                 block += followers[block[-1]]
             blocks.append(block)
-    if sum(map(len, blocks)) < len(versions):  # compare-and-sets that replace each other's values in a circle
+    if sum(map(len, blocks)) < len(versions):  # some compare-and-sets replace each other's values in a cycle
         inside = {version for block in blocks for version in block}
         raise _ContradictionError(o for version in versions if version not in inside for o in version.operations)
     return blocks
 
 
 def _evidence(version: Version, followers: Mapping[Version, Sequence[Version]]) -> list[Operation]:
-    """Operations that prove that the version existed: its writers, and what saw it or one that came from it."""
+    """Return operations that prove that ``version`` existed: its writers, and reads of it or of a successor.
+
+    If there is no such read, the writers up to an acknowledged successor are the proof.
+    """
     pending = {version: None}
     queue = [version]
-    for one in queue:
-        if one.reads:
-            return [*one.history, *one.reads]
-        new = [follower for follower in followers.get(one, ()) if follower not in pending]
+    for current in queue:
+        if current.reads:
+            return [*current.history, *current.reads]
+        new = [follower for follower in followers.get(current, ()) if follower not in pending]
         pending |= dict.fromkeys(new)
         queue += new
-    return next(one for one in queue if one.writer is not None and one.writer.outcome is Outcome.OK).history
+    return next(
+        current for current in queue if current.writer is not None and current.writer.outcome is Outcome.OK
+    ).history
 
 
 def _check_blocks(blocks: Sequence[Sequence[Version]]) -> None:
-    """Raises :class:`_ContradictionError` if there is no order."""
+    """Raise :class:`_ContradictionError` if the blocks cannot be ordered consistently with real time."""
     spans: list[tuple[int, int, int]] = []
     for number, block in enumerate(blocks):
         _check_inside(block)
@@ -262,20 +281,24 @@ def _check_blocks(blocks: Sequence[Sequence[Version]]) -> None:
         there_at_first = not block[0].writers
         first = -1 if there_at_first else min(map(_returned, operations), default=NEVER)
         spans.append((first, max((operation.invoked for operation in operations), default=-1), number))
-    # Of two blocks that exclude each other, one at least has operations that follow each other: it is "long".
+    # Call a block "long" if one of its operations returned before another was invoked. If two blocks must precede each
+    # other, at least one of them is long.
     long = sorted(span for span in spans if span[0] < span[1])
     begins = [first for first, _, _ in long]
-    for place, (first, _, number) in enumerate(long):
-        if place and long[place - 1][1] > first:
-            _exclude(blocks[long[place - 1][2]], blocks[number])
+    for index, (first, _, number) in enumerate(long):
+        if index and long[index - 1][1] > first:
+            _exclude(blocks[long[index - 1][2]], blocks[number])
     for first, last, number in spans:
-        place = bisect_left(begins, last) - 1
-        if first > last and place >= 0 and long[place][1] > first:
-            _exclude(blocks[long[place][2]], blocks[number])
+        index = bisect_left(begins, last) - 1
+        if first > last and index >= 0 and long[index][1] > first:
+            _exclude(blocks[long[index][2]], blocks[number])
 
 
 def _check_inside(block: Sequence[Version]) -> None:
-    """Within a block, each write comes before its reads, and these before the next write."""
+    """Raise :class:`_ContradictionError` if real time contradicts the order of the operations within a block.
+
+    Each write must precede its reads, and those must precede the next write.
+    """
     latest: Operation | None = None
     for version in block:
         for group in ([version.writer] if version.writer else [], version.reads):
@@ -285,7 +308,7 @@ def _check_inside(block: Sequence[Version]) -> None:
 
 
 def _exclude(*blocks: Sequence[Version]) -> None:
-    raise _ContradictionError(o for block in blocks for one in block for o in (*one.history, *one.reads))
+    raise _ContradictionError(o for block in blocks for version in block for o in (*version.history, *version.reads))
 
 
 def _returned(operation: Operation) -> int:

@@ -1,8 +1,8 @@
-"""Reads EDN, the notation in which Jepsen, Knossos, Elle and Maelstrom write histories (github.com/edn-format/edn).
+"""A parser for EDN, the notation of Jepsen, Knossos, Elle and Maelstrom histories (github.com/edn-format/edn).
 
-Forms are read one by one and know their line, so that an error in a file of a million operations can name its place.
-A tagged value (``#jepsen.history.Op{...}``, ``#inst "..."``) is the value behind the tag. A keyword ``:read`` becomes
-the text ``read``, as a :class:`Keyword`. A set becomes a list in the order of the text.
+Forms are parsed one at a time and their positions are tracked, so that an error in a file of a million operations can
+name its line. A tagged value (``#jepsen.history.Op{...}``, ``#inst "..."``) becomes the value after the tag. A keyword
+``:read`` becomes the string ``read``, as a :class:`Keyword`. A set becomes a list in source order.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 DEPTH_MAX: Final = 200
-"""Nested collections in one form."""
+"""The maximum nesting depth of collections in one EDN form."""
 
 _TOKEN: Final = re.compile(
     r"""[\s,]*(?:(?P<comment>;[^\n]*)
@@ -26,14 +26,15 @@ _TOKEN: Final = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _VECTOR: Final = re.compile(r"(?:[\s,]+|;[^\n]*)*([\[(])(?=(?:[\s,]+|;[^\n]*)*[\[({#\])])")
-"""The begin of a vector that holds collections, or nothing, behind comments."""
+"""Matches the opening bracket of a vector or list that is empty or starts with a collection, skipping comments."""
 
 _INTEGER: Final = re.compile(r"[+-]?\d+N?")
 _DIGITS_MAX: Final = 4_000
-"""Python refuses to read much longer integers."""
+"""The most characters in a number. Python rejects integers that are much longer."""
 _BASED: Final = re.compile(r"([+-]?)(?:0[xX](?P<hex>[0-9a-fA-F]+)|(?P<radix>\d\d?)[rR](?P<digits>[0-9a-zA-Z]+))N?")
+"""Matches an integer in another base, such as ``0xff`` or ``2r101``, which Clojure accepts."""
 _RATIO: Final = re.compile(r"([+-]?\d+)/(0*[1-9]\d*)")
-"""Clojure prints ratios, and reads numbers in other bases."""
+"""Matches a ratio such as ``1/3``, which Clojure prints."""
 _FLOAT: Final = re.compile(r"[+-]?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?M?")
 _NAMED: Final = {"nil": None, "true": True, "false": False, "##Inf": float("inf"), "##-Inf": float("-inf")}
 _NOT_A_NUMBER: Final = "##NaN"
@@ -43,7 +44,7 @@ _ENDS: Final = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 
 
 class Keyword(str):
-    """``:name``, without the colon."""
+    """An EDN keyword such as ``:name``, stored as a string without the colon."""
 
     __slots__ = ()
 
@@ -52,13 +53,13 @@ class Keyword(str):
 
 
 class Symbol(str):
-    """A bare word. No value of an operation is one."""
+    """An EDN symbol: a bare word. Symbols are not valid as values of operations."""
 
     __slots__ = ()
 
 
 class Unreadable(ValueError):
-    """``position``: where in the text."""
+    """An EDN syntax error. ``position`` is its character offset in the text."""
 
     def __init__(self, message: str, position: int) -> None:
         super().__init__(message)
@@ -70,16 +71,16 @@ _CLOSED: Final = object()
 
 
 class Reader:
-    """Reads the forms of a text. Raises :class:`Unreadable`."""
+    """An incremental parser for the EDN forms in a string. Its methods raise :class:`Unreadable` for a syntax error."""
 
     def __init__(self, text: str) -> None:
         self._text = text
         self._at = 0
         self.start = 0
-        """Where the latest form begins."""
+        """The character offset at which the most recently yielded form starts."""
 
     def forms(self) -> Iterator[Any]:
-        """Every form, one after the other; :attr:`start` says where it began."""
+        """Yield each top-level form in turn, setting :attr:`start` to its offset."""
         while True:
             form = self._form("", 0, outermost=True)
             if form is _END:
@@ -87,7 +88,7 @@ class Reader:
             yield form
 
     def items(self) -> Iterator[Any]:
-        """As :meth:`forms`; of a list or vector of collections at the top level, its items."""
+        """Yield forms like :meth:`forms`, but yield the items of a leading list or vector of collections one by one."""
         begin = _VECTOR.match(self._text, self._at)
         if begin is None:
             yield from self.forms()
@@ -103,9 +104,9 @@ class Reader:
             if match is None:
                 rest = self._text[self._at :].lstrip(" \t\r\n,")
                 if rest:
-                    raise Unreadable("a string without an end", len(self._text) - len(rest))
+                    raise Unreadable("a string is not terminated", len(self._text) - len(rest))
                 if end:
-                    raise Unreadable(f"a missing {end}", len(self._text) - 1)
+                    raise Unreadable(f"a closing {end} is missing", len(self._text) - 1)
                 return _END
             kind, at = match.lastgroup, match.start(match.lastgroup or 0)
             text = match[kind or 0]
@@ -119,7 +120,7 @@ class Reader:
                 continue
             if kind == "close":
                 if text != end:
-                    raise Unreadable(f"{text} where {end or 'nothing'} should close", at)
+                    raise Unreadable(f"there is a {text} where {end or 'no closing bracket'} was expected", at)
                 return _CLOSED
             if kind == "tag":
                 return self._value(depth, at)
@@ -130,7 +131,7 @@ class Reader:
     def _value(self, depth: int, at: int) -> Any:
         form = self._form("", depth)
         if form is _END:
-            raise Unreadable("nothing after a tag", at)
+            raise Unreadable("a tag has no value after it", at)
         return form
 
     def _collection(self, begin: str, depth: int, at: int) -> Any:
@@ -143,10 +144,10 @@ class Reader:
         if end != "}" or begin == "#{":
             return items
         if len(items) % 2:
-            raise Unreadable("a map whose last key has no value", at)
+            raise Unreadable("the last key of a map has no value", at)
         try:
             return dict(zip(items[::2], items[1::2], strict=True))
-        except TypeError:  # a key that is a collection; no operation has one
+        except TypeError:  # a key is a collection, which never happens in the map of an operation
             return {repr(key): value for key, value in zip(items[::2], items[1::2], strict=True)}
 
 
@@ -159,14 +160,14 @@ def _plain(kind: str | None, text: str, at: int) -> Any:
     if text in _NAMED:
         return _NAMED[text]
     if text == _NOT_A_NUMBER:
-        return Keyword(text)  # a value that is read must equal the one that was written
+        return Keyword(text)  # not a float NaN, because a value that is read must equal the one written
     if text[0] in "+-0123456789":
         return _number(text, at)
     return Keyword(text[1:]) if text.startswith(":") else Symbol(text)
 
 
 def _number(text: str, at: int) -> Any:
-    """Or a symbol that begins like one, such as ``-`` and ``+x``."""
+    """Parse a number, or return a :class:`Symbol` for a token that only starts like one, such as ``-`` or ``+x``."""
     if len(text) > _DIGITS_MAX:
         raise Unreadable(f"a number of {len(text):,} characters; expected at most {_DIGITS_MAX:,}", at)
     if _INTEGER.fullmatch(text):
@@ -179,7 +180,7 @@ def _number(text: str, at: int) -> Any:
         if based := _BASED.fullmatch(text):
             return int(f"{based[1]}{based['hex'] or based['digits']}", 16 if based["hex"] else int(based["radix"]))
     except (ValueError, OverflowError):
-        raise Unreadable(f"{text:.40} is no number", at) from None
+        raise Unreadable(f"{text:.40} is not a valid number", at) from None
     return Symbol(text)
 
 
@@ -187,5 +188,5 @@ def _escape(name: str, at: int) -> str:
     if len(name) == 5:
         return chr(int(name[1:], 16))
     if name not in _ESCAPES:
-        raise Unreadable(f"\\{name} in a string", at)
+        raise Unreadable(f"a string has the unknown escape \\{name}", at)
     return _ESCAPES[name]

@@ -1,4 +1,4 @@
-"""The lines of a history of another tool, and how invocations and returns belong together."""
+"""The parsed lines of a Jepsen-style history, and the pairing of each invocation with its completion."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from gostore.check.history import History, Operation, broken
 from gostore.check.own import OwnModel
 
 ONE_CLIENT: Final = -1
-"""The process of operations that name none: they come one after the other."""
+"""The process id given to operations that name no process. Such operations must not overlap."""
 
 
 @dataclass(slots=True)
 class HistoryLine:
-    """One line: an invocation or a completion. ``key`` is None for the only object."""
+    """One line of a Jepsen-style history: an invocation or a completion. ``key`` is None for a single object."""
 
     line: int
     process: int | str
@@ -29,12 +29,12 @@ class HistoryLine:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """How to understand a history of another tool.
+    """Options for interpreting a history that another tool recorded.
 
-    ``refused_cas``: a ``:fail`` of a ``:cas`` means "the register held another value". By Jepsen's rule, the default,
-    it means that the operation did not take place, for whatever reason. ``nil_unknown``: a read that returned nil tells
-    nothing, as in Knossos. By default it found nothing. ``model``: what the operations mean, where their names leave
-    that open.
+    With ``refused_cas``, a ``:fail`` of a ``:cas`` means that the register held a different value. By default it
+    follows Jepsen's rule: the operation did not take place, for whatever reason. With ``nil_unknown``, a read that
+    returned nil gives no information, as in Knossos; by default it observed an absent value. ``model`` selects the
+    model if the names of the operations are ambiguous.
     """
 
     refused_cas: bool = False
@@ -43,7 +43,7 @@ class Reading:
 
 
 def finish(history: History, operation: Operation, entry: HistoryLine, result: Any = None) -> None:
-    """Record the return of an operation."""
+    """Record the completion ``entry`` of an operation in the history, as ``ok``, ``fail`` or ``info``."""
     match entry.type:
         case "ok":
             history.ok(operation, result, time_s=entry.time_s)
@@ -56,7 +56,11 @@ def finish(history: History, operation: Operation, entry: HistoryLine, result: A
 def by_process(
     entries: Iterable[HistoryLine], name: str, begin: Callable[[HistoryLine], Operation]
 ) -> Iterator[tuple[Operation, HistoryLine | None]]:
-    """Each operation with its completion, in the order of the completions; those that never returned come last."""
+    """Pair the invocations and completions of each process, and yield (operation, completion) in completion order.
+
+    ``begin`` creates the operation for an invocation. Operations that never returned come last, paired with None.
+    Raises :class:`BadRequest` if a process overlaps its operations, or completes one that it did not invoke.
+    """
     running: dict[int | str, Operation] = {}
     for entry in entries:
         if entry.type == "invoke":
@@ -68,7 +72,7 @@ def by_process(
                 raise broken(name, entry.line, expected, entry.text)
             running[entry.process] = begin(entry)
         elif entry.process not in running:
-            raise broken(name, entry.line, f"the return of what process {entry.process} invoked (nothing)", entry.text)
+            raise broken(name, entry.line, f"an invocation by process {entry.process} before this return", entry.text)
         else:
             yield running.pop(entry.process), entry
     yield from ((operation, None) for operation in running.values())

@@ -1,8 +1,8 @@
-"""What holds in every serial order of transactions over registers, and a search among the orders that are left.
+"""Infer the ordering constraints between register transactions, and search the serial orders that satisfy them.
 
-A write that comes before a reader of another write of the same register also comes before that write; one that comes
-after the write also comes after the reader (Biswas and Enea, "On the complexity of checking transactional consistency",
-OOPSLA 2019; Tan et al., "Cobra", OSDI 2020). If this leads to a cycle, there is no serial order.
+Suppose that a transaction R reads a register from the writer W. Any other writer of that register that precedes R must
+also precede W, and any that follows W must also follow R (Biswas and Enea, "On the complexity of checking transactional
+consistency", OOPSLA 2019; Tan et al., "Cobra", OSDI 2020). If these rules lead to a cycle, there is no serial order.
 """
 
 from __future__ import annotations
@@ -17,7 +17,11 @@ from gostore.check.replay import Order, sources_first
 
 
 class Forced:
-    """The order that every serial order has to respect. Sets of transactions are the bits of integers."""
+    """The ordering constraints that every serial order of the transactions must satisfy, inferred to a fixed point.
+
+    ``after`` holds the constraints. ``cycle`` is non-empty if they contradict each other. Sets of transactions are
+    represented as bit masks.
+    """
 
     def __init__(self, found: Sources, *, strict: bool, spend: Callable[[int], None]) -> None:
         self.found = found
@@ -32,7 +36,7 @@ class Forced:
             pass
 
     def _close(self) -> bool:
-        """Compute all that comes before and after each transaction; false if there is a cycle."""
+        """Compute the transitive predecessors and successors of each transaction. Return False if there is a cycle."""
         count = len(self.after)
         waits = [0] * count
         for targets in self.after:
@@ -58,10 +62,10 @@ class Forced:
         return True
 
     def _extend(self) -> bool:
-        """Add what follows for the writes of one register; false if nothing does."""
-        found, new = self.found, 0
-        writes = {key: sum(1 << number for number in writers) for key, writers in found.writers.items()}
-        for (key, writer), readers in found.readers.items():
+        """Add the constraints that follow from competing writers of each register. Return whether any were added."""
+        sources, new = self.found, 0
+        writes = {key: sum(1 << number for number in writers) for key, writers in sources.writers.items()}
+        for (key, writer), readers in sources.readers.items():
             others = writes.get(key, 0)
             if writer is not None:
                 others &= ~(1 << writer)
@@ -75,7 +79,7 @@ class Forced:
                 new += self._add_later(reader, later & ~self._behind[reader], key, writer)
                 if writer is not None:
                     new += self._add_earlier(writer, earlier, key, reader)
-                self._spend(1 + len(found.txns) // 4096)
+                self._spend(1 + len(sources.txns) // 4096)
         return new > 0
 
     def _add_later(self, reader: int, later: int, key: Frozen, writer: int | None) -> int:
@@ -113,16 +117,19 @@ class Forced:
 
 
 def search(found: Sources, after: Order, spend: Callable[[int], None]) -> bool:
-    """Whether a serial order exists: every order that is left is tried. Raises what ``spend`` raises."""
+    """Return whether a serial order exists, by an exhaustive search of the orders that satisfy ``after``.
+
+    ``spend`` is called with the steps used, and may raise to abort the search.
+    """
     count = len(after)
     before = [0] * count
     for source, targets in enumerate(after):
         for target in targets:
             before[target] |= 1 << source
-    waiting = {place: sum(1 << number for number in readers) for place, readers in found.readers.items()}
+    waiting = {version: sum(1 << number for number in readers) for version, readers in found.readers.items()}
     keys = sorted(found.writers, key=repr)
     stack: list[tuple[int, dict[Frozen, int | None]]] = [(0, {})]
-    seen: set[tuple[int, tuple[int | None, ...]]] = set()
+    visited: set[tuple[int, tuple[int | None, ...]]] = set()
     everything = (1 << count) - 1
     while stack:
         placed, current = stack.pop()
@@ -145,7 +152,7 @@ def search(found: Sources, after: Order, spend: Callable[[int], None]) -> bool:
         for number in reversed(possible):
             after_it = current | dict.fromkeys(found.txns[number].writes, number)
             state = (placed | 1 << number, tuple(after_it.get(key) for key in keys))
-            if state not in seen:
-                seen.add(state)
+            if state not in visited:
+                visited.add(state)
                 stack.append((state[0], after_it))
     return False

@@ -1,17 +1,18 @@
-"""Histories of other tools: Jepsen, Knossos, Elle, Maelstrom.
+"""Read histories that were recorded by Jepsen, Knossos, Elle or Maelstrom.
 
-All record the same map of an operation, in one of three notations: EDN maps (``history.edn``; one after the other, or
-in one vector), lines of text (``history.txt``, ``jepsen.log``), or JSON. The names of the operations say the model::
+All these tools record the same map for an operation, in one of three notations: EDN maps (``history.edn``, either in
+sequence or in one vector), lines of text (``history.txt``, ``jepsen.log``), or JSON. The names of the operations
+determine the model::
 
-    :read :write :cas                a register that begins as nil; the value is [KEY VALUE] when keys are independent
-    :get :put :append  with :key     text under a key, at first the empty string
+    :read :write :cas                a register, initially nil; the value is [KEY VALUE] if keys are independent
+    :get :put :append  with :key     a string per key, initially empty
     :acquire :release                a lock
     :enqueue :dequeue                a queue
     :add :read                       a set (reads are collections) or a counter (reads are numbers)
     :txn, or no :f                   transactions: [[:append K V] [:r K [V ...]]], or [[:w K V] [:r K V]]
 
-``:fail`` means that the operation did not take place. ``:info`` means that the outcome is unknown. Operations of
-the nemesis are skipped.
+``:fail`` means that the operation did not take place. ``:info`` means that the outcome is unknown. Operations of the
+nemesis are skipped.
 """
 
 from __future__ import annotations
@@ -41,13 +42,16 @@ _FAMILIES: Final[dict[str, tuple[str, ...]]] = {
     "register": ("read", "write", "cas"),
     "transactions": ("txn",),
 }
-"""Model -> the operations that it has; the first that has all of a history's is meant."""
+"""The operation names of each model. A history gets the first candidate model that has all its operations."""
 
 _READS: Final = frozenset({"read", "get", "dequeue"})
 
 
 def read_maps(text: str, name: str) -> list[HistoryLine]:
-    """The operations of EDN maps. Raises :class:`BadRequest` with name, line and cause (so do the others)."""
+    """Parse a history of EDN maps into its lines. ``name`` is the file name for error messages.
+
+    Like the other readers here, this raises :class:`BadRequest` with the file name, the line number and the cause.
+    """
     ends = [match.start() for match in re.finditer("\n", text)]
     reader = Reader(text)
     entries: list[HistoryLine] = []
@@ -57,18 +61,18 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
             entries += _entry(form, line, name, str(form))
     except Unreadable as error:
         line = bisect_right(ends, error.position - 1) + 1
-        found = text[ends[line - 2] + 1 if line > 1 else 0 :].partition("\n")[0]
-        raise broken(name, line, f"an operation such as {MAP_LINE}; {error}", found) from None
+        source_line = text[ends[line - 2] + 1 if line > 1 else 0 :].partition("\n")[0]
+        raise broken(name, line, f"an operation such as {MAP_LINE}; {error}", source_line) from None
     return entries
 
 
 def read_objects(objects: Iterable[tuple[int, Any]], name: str) -> list[HistoryLine]:
-    """The operations of JSON objects with their lines."""
+    """Convert (line number, JSON object) pairs into history lines. Raises :class:`BadRequest` for an invalid one."""
     return [entry for line, item in objects for entry in _entry(item, line, name, str(item))]
 
 
 def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
-    """None or one."""
+    """Convert one parsed form into a list with one history line, or an empty list for an operation of the nemesis."""
     if isinstance(form, list) and 3 <= len(form) <= 4 and isinstance(form[1], Keyword):
         form = dict(zip(("process", "type", "f", "value"), form, strict=False))  # Knossos' short notation
     if not isinstance(form, dict):
@@ -95,7 +99,7 @@ def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
     return [HistoryLine(line, process, type_, f, fields.get("value"), fields.get("key"), time_s, text)]
 
 
-# lines of text
+# text logs
 
 _OPERATION: Final = re.compile(
     r"(?:(?P<head>.*?\bjepsen\.util\b)\s*[:-]?\s*)?(?P<process>:\S+|\d+)\s+:(?P<type>invoke|ok|fail|info)\s+(?P<rest>.*)"
@@ -104,48 +108,52 @@ _LEVEL: Final = r"(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)"
 _OTHER: Final = re.compile(
     rf"(?:\d{{4}}-\d\d-\d\d\s.*\b{_LEVEL}\b|{_LEVEL}\s+\[|{_LEVEL}\s+(?!jepsen\.util)[\w.$-]+\s+-\s)"
 )
-"""A line of another logger: dated, or with a logger's name."""
+"""Matches a log line that is not an operation: it starts with a date or names another logger."""
 
 
 def is_log_line(line: str) -> bool:
-    """Whether a line records an operation, or is of another logger."""
+    """Return whether a line looks like part of a Jepsen log: an operation, or a message of another logger."""
     return _OPERATION.fullmatch(line.strip()) is not None or _OTHER.match(line.strip()) is not None
 
 
 def read_log(text: str, name: str) -> list[HistoryLine]:
-    """The operations of ``history.txt`` or of a log of Jepsen; lines of other loggers are passed over."""
+    """Parse ``history.txt`` or a Jepsen log into history lines, skipping the messages of other loggers."""
     entries: list[HistoryLine] = []
     foreign = False
     for number, line in enumerate(text.split("\n"), 1):
         stripped = line.strip()
-        found = _OPERATION.fullmatch(stripped)
-        if found is None:
+        parsed = _OPERATION.fullmatch(stripped)
+        if parsed is None:
             other = _OTHER.match(stripped) is not None
-            if stripped and not other and not foreign:  # after a foreign line its stack trace may go on
+            if stripped and not other and not foreign:  # another logger's message may continue with a stack trace
                 raise broken(name, number, LOG_LINE, line)
             foreign = foreign or other
             continue
         foreign = False
-        if found["process"].startswith(":"):
+        if parsed["process"].startswith(":"):
             continue
         try:
-            forms = list(Reader(found["rest"]).forms())
+            forms = list(Reader(parsed["rest"]).forms())
         except Unreadable as error:
             raise broken(name, number, f"{LOG_LINE}; {error}", line) from None
         if not forms or not isinstance(forms[0], Keyword) or any(isinstance(form, Symbol) for form in forms[1:2]):
             raise broken(name, number, LOG_LINE, line)
         value = forms[1] if len(forms) > 1 else None
-        entries.append(HistoryLine(number, int(found["process"]), found["type"], str(forms[0]), value, text=line))
+        entries.append(HistoryLine(number, int(parsed["process"]), parsed["type"], str(forms[0]), value, text=line))
     return entries
 
 
-# what they mean
+# interpreting the lines
 
 
 def history_of(
     entries: list[HistoryLine], name: str, expected: str, *, models: tuple[str, ...], reading: Reading
 ) -> History:
-    """The history that the entries record. ``models``: those allowed."""
+    """Build a :class:`History` from parsed lines, inferring its model from ``models`` unless ``reading`` names one.
+
+    Raises :class:`BadRequest` for a line that does not fit the model. ``name`` is the file name for that error, and
+    ``expected`` describes a valid line.
+    """
     if isinstance(reading.model, OwnModel):
         return _own_history(entries, name, reading.model)
     model = reading.model or _model(entries, name, expected, models)
@@ -168,13 +176,13 @@ def history_of(
         if entry is not None:
             refuse(entry, _split_key(entry, operation) if separate else "")
             if isinstance(entry.value, Keyword):
-                entry.value = None  # :timed-out
+                entry.value = None  # a keyword such as :timed-out is not a value
             refuse(entry, _misfit(entry, model) or _finish(history, operation, entry, model, reading))
     return history
 
 
 def _own_history(entries: list[HistoryLine], name: str, model: OwnModel) -> History:
-    """For a model of the user's own: the value of the invocation is the argument, that of the return the result."""
+    """Build a history for a user-defined model. An invocation's value is the argument, and a return's the result."""
     history = History(model.name)
 
     def begin(entry: HistoryLine) -> Operation:
@@ -193,7 +201,7 @@ def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[s
             if model == "set" and _reads_numbers(entries, _separate_keys(entries, model)):
                 return "counter"
             return model
-    # Name the line that does not go with the others.
+    # Report the first line that does not belong to the same model as the others.
     first = entries[0].f
     family = next((_FAMILIES[m] for m in models if first in _FAMILIES[m]), ())
     odd = next((entry for entry in entries if entry.f not in family), entries[0])
@@ -206,7 +214,10 @@ def _reads_numbers(entries: list[HistoryLine], separate: bool) -> bool:
 
 
 def _separate_keys(entries: list[HistoryLine], model: str) -> bool:
-    """Whether values are [KEY VALUE], as ``jepsen.independent`` writes them: then a read is invoked with [KEY nil]."""
+    """Return whether values have the form [KEY VALUE] of ``jepsen.independent``.
+
+    That form is recognized by a read that is invoked with [KEY nil], or a cas with [KEY [EXPECTED NEW]].
+    """
     if model not in ("register", "set", "counter") or any(entry.key is not None for entry in entries):
         return False
     for entry in entries:
@@ -218,11 +229,14 @@ def _separate_keys(entries: list[HistoryLine], model: str) -> bool:
     return False
 
 
-# Each of these returns what was expected instead of the entry, if anything.
+# Each of the following functions returns "" for a valid entry, and otherwise a description of what was expected.
 
 
 def _split_key(entry: HistoryLine, operation: Operation | None) -> str:
-    """Of a value [KEY VALUE]. ``operation``: the one that returns; None for an invocation."""
+    """Split the entry's value [KEY VALUE] into its key and value. Return "", or the expected form if it is invalid.
+
+    ``operation`` is the operation that the entry completes, or None if the entry is an invocation.
+    """
     if isinstance(entry.value, list) and len(entry.value) == 2:
         entry.key, entry.value = entry.value
         return ""
@@ -246,7 +260,7 @@ def _misfit(entry: HistoryLine, model: str) -> str:
 def _finish(history: History, operation: Operation, entry: HistoryLine, model: str, reading: Reading) -> str:
     kind, value, reads = entry.f, entry.value, entry.f in _READS
     if (operation.kind, operation.key) != (kind, entry.key):
-        return f"the return of what process {entry.process} invoked ({operation.kind})"
+        return f"the return of the operation that process {entry.process} invoked ({operation.kind})"
     if not reads and model != "lock" and value is not None and value != operation.argument:
         return f"the value of the invocation, {operation.argument!r}"
     if entry.type == "ok" and kind in ("read", "get") and value is None and reading.nil_unknown:

@@ -1,12 +1,13 @@
-"""Files of histories: our own, and those of other tools (``gostore.check.foreign``).
+"""Detect the format of a history file and read it: GoStore's own, or that of another tool.
 
-A reader is given lines, never a path: opening files is the caller's. The text may be UTF-8, UTF-16 or UTF-32, with or
-without a byte-order mark, with any line ends and with blank lines. The first operation shows the format.
+The readers take lines, not paths; the caller opens the file. The text may be UTF-8, UTF-16 or UTF-32, with or without a
+byte-order mark, with any line endings and with blank lines. The format is detected from the first operation.
 
-* ``gostore``: :mod:`gostore.check.history`, and operations as JSON maps of other tools.
-* ``jepsen``: what Jepsen, Knossos, Elle and Maelstrom write: EDN maps, ``history.txt`` or a log.
-* ``key-value``: EDN maps ``{:process 0, :type :invoke, :f :append, :key "k", :value "v"}``; F is get, put or append, a
-  get's value is nil in its invocation; keys begin as the empty string.
+* ``gostore``: the format of :mod:`gostore.check.history`, or other tools' operations as JSON objects.
+* ``jepsen``: the output of Jepsen, Knossos, Elle and Maelstrom (:mod:`gostore.check.foreign`): EDN maps,
+  ``history.txt`` or a log.
+* ``key-value``: EDN maps such as ``{:process 0, :type :invoke, :f :append, :key "k", :value "v"}``. ``:f`` is get, put
+  or append, the invocation of a get has the value nil, and every key starts as the empty string.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ LINE_CHARACTERS_MAX: Final = 1 << 20
 
 
 _COMMENT: Final = re.compile(r"\s*(?:;|//|#(?:[\s!#]|$))")
-"""A line that is a comment in EDN, or that people write as one."""
+"""Matches a comment line: EDN's ``;``, or the ``//`` and ``#`` that people add to history files."""
 
 _LOG_MODELS: Final = ("register", "lock", "queue", "set", "transactions")
 _MAP_MODELS: Final = ("key_value", *_LOG_MODELS)
@@ -50,9 +51,10 @@ _MAP_MODELS: Final = ("key_value", *_LOG_MODELS)
 def _read_foreign(
     lines: Iterable[str], name: str, reading: Reading, *, models: tuple[str, ...], expected: str
 ) -> History:
-    """What another tool wrote. ``expected``: how a line of it looks.
+    """Read a history that another tool wrote as EDN maps or as a text log. ``expected`` describes a valid line.
 
-    Raises :class:`BadRequest` with name, line and what was expected (so do the others).
+    Like the other readers here, this raises :class:`BadRequest` with the file name, the line number and the expected
+    form.
     """
     text = "\n".join(lines)
     entries = read_maps(text, name) if text.lstrip()[:1] in ("{", "[", "(", "#", ";") else read_log(text, name)
@@ -66,7 +68,7 @@ def _read_foreign(
 
 
 def _read_gostore(lines: Iterable[str], name: str, reading: Reading) -> History:
-    """A history of our own, whose operations are those of its model; or operations of other tools as JSON."""
+    """Read a history in GoStore's format and validate it against its model, or read other tools' JSON operations."""
     lines = list(lines)
     objects = _json_operations(lines)
     if objects is not None:
@@ -84,7 +86,7 @@ def _read_gostore(lines: Iterable[str], name: str, reading: Reading) -> History:
         try:
             translate(operation)
         except BadRequest as error:
-            # The non-blank lines are the header and one for each position.
+            # The non-blank lines are the header, followed by one line for each position in the history.
             position = 1 + (operation.invoked if operation.returned is None else operation.returned)
             line = [number for number, text in enumerate(lines, 1) if text.strip()][position]
             raise BadRequest(f"{name}:{line}: {error.message}", file=name, line=line) from None
@@ -92,16 +94,23 @@ def _read_gostore(lines: Iterable[str], name: str, reading: Reading) -> History:
 
 
 def _json_operations(lines: list[str]) -> list[tuple[int, Any]] | None:
-    """Operations with the fields of other tools, by line; None when this is a history of our own (or no JSON)."""
+    """Parse other tools' JSON operations into (line number, object) pairs.
+
+    Return None if the lines are in GoStore's own format, or are not JSON.
+    """
     first = next((line for line in lines if line.strip()), "")
     try:
         if first.lstrip().startswith("["):
-            found = json.loads("\n".join(lines))
-            return [(1, item) for item in found] if isinstance(found, list) and found else None
-        begin = json.loads(first)
+            items = json.loads("\n".join(lines))
+            return [(1, item) for item in items] if isinstance(items, list) and items else None
+        first_object = json.loads(first)
     except (ValueError, RecursionError):
         return None
-    if not isinstance(begin, dict) or "gostore_history" in begin or not {"f", "process", "value"} & set(begin):
+    if (
+        not isinstance(first_object, dict)
+        or "gostore_history" in first_object
+        or not {"f", "process", "value"} & set(first_object)
+    ):
         return None
     objects = []
     for number, line in enumerate(lines, 1):
@@ -128,14 +137,14 @@ def read_history(
     nil_unknown: bool = False,
     model: str | OwnModel | None = None,
 ) -> History:
-    """A history in one of :data:`FORMATS`; ``auto``: the first operation shows which.
+    """Read a history from the lines of a file in one of :data:`FORMATS`. ``auto`` detects the format.
 
-    The others are for histories of other tools. ``refused_cas``: ``:fail`` of a ``:cas`` means "the register held
-    another value". By Jepsen's rule, the default, it means that the operation did not take place, for whatever reason.
-    ``nil_unknown``: a read that returned nil tells nothing, as in Knossos; by default it found nothing. ``model``: what
-    the operations mean, where their names leave that open.
+    The keyword arguments apply to histories of other tools. With ``refused_cas``, a ``:fail`` of a ``:cas`` means that
+    the register held a different value. By default it follows Jepsen's rule: the operation did not take place, for
+    whatever reason. With ``nil_unknown``, a read that returned nil gives no information, as in Knossos; by default it
+    observed an absent value. ``model`` selects the model if the names of the operations are ambiguous.
 
-    Raises :class:`BadRequest`: for a line that cannot be read with ``name``, number and what was expected.
+    Raises :class:`BadRequest` for a line that cannot be read, with ``name``, the line number and the expected form.
     """
     if format != "auto" and format not in FORMATS:
         raise BadRequest(f"there is no format {format!r}; there are auto, {', '.join(FORMATS)}")
@@ -149,22 +158,25 @@ def read_history(
 
 
 def _without_comments(texts: list[str]) -> list[str]:
-    """Lines that are comments become empty; in EDN only those before the first operation, as a text may hold others."""
-    found: list[str] = []
+    """Return the lines with comment lines blanked, which keeps the line numbers.
+
+    In EDN, only comments before the first operation are blanked, because a later one may be inside a multi-line string.
+    """
+    cleaned: list[str] = []
     edn = False
     for text in texts:
-        found.append("" if not edn and _COMMENT.match(text) else text)
-        edn = edn or (text.lstrip()[:1] in ("{", "[", "(", "#") and found[-1] != "" and '"' not in text[:3])
-    return found
+        cleaned.append("" if not edn and _COMMENT.match(text) else text)
+        edn = edn or (text.lstrip()[:1] in ("{", "[", "(", "#") and cleaned[-1] != "" and '"' not in text[:3])
+    return cleaned
 
 
 def _texts(lines: Iterable[str | bytes], name: str) -> list[str]:
-    """The lines without their ends."""
-    given = list(lines)
-    if any(isinstance(line, bytes) for line in given):
-        text = _decoded(b"".join(line if isinstance(line, bytes) else line.encode() for line in given), name)
+    """Decode the input and return its lines without line endings. Raises :class:`BadRequest` for an overlong line."""
+    raw_lines = list(lines)
+    if any(isinstance(line, bytes) for line in raw_lines):
+        text = _decoded(b"".join(line if isinstance(line, bytes) else line.encode() for line in raw_lines), name)
     else:
-        text = "".join(line if line.endswith("\n") else f"{line}\n" for line in given if isinstance(line, str))
+        text = "".join(line if line.endswith("\n") else f"{line}\n" for line in raw_lines if isinstance(line, str))
     texts = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").split("\n")
     for number, line in enumerate(texts, 1):
         if len(line) > LINE_CHARACTERS_MAX and line.lstrip()[:1] not in ("[", "("):
@@ -173,13 +185,13 @@ def _texts(lines: Iterable[str | bytes], name: str) -> list[str]:
 
 
 def _decoded(data: bytes, name: str) -> str:
-    """Decode by the byte-order mark or by the zero bytes; without either, as UTF-8."""
+    """Decode the bytes, detecting the encoding from a byte-order mark or from zero bytes. The default is UTF-8."""
     try:
         return data.decode(encoding_of(data) or "utf-8")
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
-        found = repr(data.split(b"\n")[line - 1][:60])
-        raise broken(name, line, "text in UTF-8 (or UTF-16 with a byte-order mark)", found) from None
+        excerpt = repr(data.split(b"\n")[line - 1][:60])
+        raise broken(name, line, "text in UTF-8 (or UTF-16 with a byte-order mark)", excerpt) from None
 
 
 def _format_of(first: str, name: str, number: int) -> str:

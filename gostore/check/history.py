@@ -1,25 +1,26 @@
-"""Histories: the requests of clients and their results, in the order in which they happened.
+"""Operation histories: the invocations of clients and their results, in real-time order.
 
-An operation is invoked and, perhaps, returns. Its outcome is
+An operation is invoked and may return. Its outcome is one of:
 
-* ``ok``: it happened and gave ``result``. A definite answer "no" (a compare-and-set that found another value) is a
-  result, too;
-* ``fail``: it surely did not happen, and the client learnt nothing from it;
+* ``ok``: it took effect and returned ``result``. A definite negative reply (a compare-and-set that found another value)
+  is also a result;
+* ``fail``: it certainly did not take effect, and the client learnt nothing from it;
 * ``info``: the outcome is unknown. The operation may take effect at any time after its invocation, even after the end
-  of the history, or never; so it stays open for ever. An operation that never returned is ``info``.
+  of the history, or never, so it stays open for ever. An operation that never returned is ``info``.
 
-The order of invocations and returns is that of the calls to :class:`History`: record everything that clients of one run
-do in one history. Times are notes for the reader; no verdict depends on them.
+The order of invocations and returns is the order of the calls to :class:`History`, so record all clients of one run in
+the same history. Timestamps are only informational; no verdict depends on them.
 
-File format, version 1: JSON lines. The first is a header, each further line an invocation or a return::
+Version 1 of the file format is JSON lines. The first line is a header, and each other line is an invocation or a
+return::
 
     {"gostore_history": 1, "model": "register"}
     {"type": "invoke", "id": 0, "process": "c1", "kind": "write", "key": "x", "argument": 3, "time_s": 0.25}
     {"type": "ok", "id": 0, "result": null, "time_s": 0.31}
 
-``type`` is ``invoke``, ``ok``, ``fail`` or ``info``; ``id`` counts the invocations from 0; ``key``, ``argument``,
-``result``, ``error`` and ``time_s`` may be left out (null). ``model`` names what the operations mean:
-:data:`gostore.check.models.MODELS`, or ``transactions`` (:mod:`gostore.check.transactions`).
+``type`` is ``invoke``, ``ok``, ``fail`` or ``info``. ``id`` numbers the invocations from 0. ``key``, ``argument``,
+``result``, ``error`` and ``time_s`` are optional and default to null. ``model`` defines the meaning of the operations:
+it is a name in :data:`gostore.check.models.MODELS`, or ``transactions`` (:mod:`gostore.check.transactions`).
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ T = TypeVar("T")
 
 FORMAT: Final = 1
 OPERATIONS_MAX: Final = 1_000_000
-"""Operations in one history. Each takes about half a kilobyte of memory."""
+"""The most operations that one history can hold. Each takes about half a kilobyte of memory."""
 
 _FIELDS: Final = frozenset({"type", "id", "process", "kind", "key", "argument", "result", "error", "time_s"})
 
@@ -53,11 +54,11 @@ NOTES: Final = frozenset(
         "request_id", "stacktrace", "backtrace",
     }
 )  # fmt: skip
-"""Fields that tools and people add to operations, and that change no verdict. Any other one is an error."""
+"""Extra fields of an operation that readers ignore because they cannot change a verdict. Other fields are errors."""
 
 
 class Outcome(StrEnum):
-    """What is known about an operation: ``ok``, ``fail`` or ``info`` (unknown)."""
+    """The outcome of an operation: ``ok`` (it took effect), ``fail`` (it did not) or ``info`` (unknown)."""
 
     OK = "ok"
     FAIL = "fail"
@@ -66,7 +67,10 @@ class Outcome(StrEnum):
 
 @dataclass(slots=True)
 class Operation:
-    """One operation. ``invoked`` and ``returned``: its positions in the order of all calls and returns."""
+    """One client operation in a history, with its argument, outcome and result.
+
+    ``invoked`` and ``returned`` are its positions in the sequence of all invocations and returns.
+    """
 
     id: int
     process: int | str
@@ -93,21 +97,22 @@ class Operation:
 
 
 class History:
-    """Records operations of clients, to be checked with ``gs.check``.
+    """Records the operations of clients, so that ``gs.check`` can check them.
 
-    ``model``: the meaning of the operations, such as ``"register"``. ``now``: clock for the time stamps, for example
-    the ``time`` of the event loop. Use it from one thread, because the order of the calls is the order of the history.
+    ``model`` names the meaning of the operations, such as ``"register"``. ``now`` is a clock for the timestamps, for
+    example the event loop's ``time``. Use a history from one thread only, because the order of the calls is the order
+    of the history.
     """
 
     def __init__(self, model: str, *, now: Callable[[], float] | None = None) -> None:
         self.model = model
         self.operations: list[Operation] = []
         self.latest: Operation | None = None
-        """The operation that returned last. Right after an awaited request, this is that request."""
+        """The operation that returned most recently. Directly after awaiting a request, it is that request."""
         self.seed: int | str | None = None
-        """Of the run that this was recorded in."""
+        """The seed of the simulation in which this history was recorded, if any."""
         self.run: Any = None
-        """The cluster that recorded it, which can show a diagram."""
+        """The cluster that recorded this history, if any. It is used to draw diagrams."""
         self._now = now
         self._position = 0
 
@@ -172,7 +177,7 @@ class History:
 
     def _finish(self, operation: Operation, outcome: Outcome, result: Any, error: str, time_s: float | None) -> None:
         if operation.finished:
-            raise BadRequest(f"operation {operation.id} of process {operation.process} has returned before")
+            raise BadRequest(f"operation {operation.id} of process {operation.process} has already returned")
         operation.outcome, operation.result, operation.error = outcome, result, error
         operation.returned, operation.returned_s = self._position, self._time_s(time_s)
         self.latest = operation
@@ -182,13 +187,13 @@ class History:
         return given if given is not None or self._now is None else self._now()
 
     def moments(self) -> list[tuple[Operation, bool]]:
-        """Every invocation (true) and every return (false), in their order."""
-        found = [(o.invoked, o, True) for o in self]
-        found += [(o.returned, o, False) for o in self if o.returned is not None]
-        return [(o, begins) for _, o, begins in sorted(found, key=itemgetter(0))]
+        """Return (operation, True) for each invocation and (operation, False) for each return, in history order."""
+        events = [(o.invoked, o, True) for o in self]
+        events += [(o.returned, o, False) for o in self if o.returned is not None]
+        return [(o, begins) for _, o, begins in sorted(events, key=itemgetter(0))]
 
     def dump(self) -> Iterator[str]:
-        """The history as lines of a file. Raises :class:`BadRequest` for a value that JSON cannot represent."""
+        """Yield the history as JSON lines. Raises :class:`BadRequest` for a value that JSON cannot represent."""
         yield _line({"gostore_history": FORMAT, "model": self.model})
         for o, begins in self.moments():
             if begins:
@@ -200,7 +205,7 @@ class History:
             yield _line(line)
 
     def save(self, path: str | Path) -> None:
-        """Write a file that ``gostore check`` reads. Raises ``OSError``, and what :meth:`dump` raises."""
+        """Write the history to a file that ``gostore check`` can read. Raises ``OSError`` or :class:`BadRequest`."""
         Path(path).write_text("".join(self.dump()), encoding="utf-8")
 
     @classmethod
@@ -223,7 +228,7 @@ class History:
         return history
 
     def _take(self, line: Any) -> None:
-        """Raises :class:`BadRequest` that says what was expected."""
+        """Add one parsed line of a history file. If it is invalid, raise :class:`BadRequest` with the expected form."""
         if isinstance(line, dict) and (unknown := sorted(set(line) - _FIELDS - NOTES)):
             raise BadRequest(
                 f"the fields {', '.join(sorted(_FIELDS))} (and notes such as index or comment); the field "
@@ -244,12 +249,12 @@ class History:
 
 
 def error_text(error: BaseException) -> str:
-    """What a history keeps of an exception."""
+    """Return the text that a history stores for an exception: its ``repr``, truncated to 200 characters."""
     return f"{error!r:.200}"
 
 
 def broken(name: str, line: int, expected: str, found: str) -> BadRequest:
-    """The error for a line that cannot be read."""
+    """Return the error for an unreadable line of a history file, stating what was expected and what was found."""
     return BadRequest(f"{name}:{line}: expected {expected}; found {found.strip()[:120]!r}", file=name, line=line)
 
 

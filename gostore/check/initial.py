@@ -1,8 +1,8 @@
-"""The value that an object holds before its first operation, when only the history can tell.
+"""Infer an object's initial value from its history.
 
-A register of a user's class may begin as 0, "" or None. The history shows which: a value that was read before any
-write of it had begun was there from the start. Only empty values (:data:`EMPTY`) are accepted like this, because
-reading any other value that was never written is an error of the system. All keys begin with the same value.
+A register in a user's class may start as 0, "" or None. The history shows which: a value that was read before any write
+of it had begun must be the initial value. Only empty values (:data:`EMPTY`) are inferred in this way, because reading
+any other value that was never written is a bug in the system under test. All keys share the same initial value.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from gostore.check.models import Call, Frozen, Model, freeze
 from gostore.core.errors import BadRequest
 
 EMPTY: Final[tuple[Any, ...]] = (None, 0, "", False, 0.0, [], {})
-"""Values that a class or a database begins with when nothing was written."""
+"""The values that may be inferred as an initial value, because programs commonly use them for "nothing written"."""
 
 
 class _Chosen(Enum):
-    """How a first value is found when none is given."""
+    """Sentinels for the ``initial`` argument: use the model's default, or infer the value from the history."""
 
     MODEL = "as the model says"
     HISTORY = "as the history shows"
@@ -33,7 +33,7 @@ FROM_HISTORY: Final = _Chosen.HISTORY
 
 @runtime_checkable
 class Showing(Protocol):
-    """A model whose calls tell which value the object held, and which one they leave."""
+    """The interface of a model that reports which values a call observed and wrote, for inferring the initial value."""
 
     def sees(self, call: Call) -> tuple[Frozen, ...]: ...
 
@@ -44,18 +44,21 @@ _EMPTY: Final = {freeze(value): value for value in EMPTY}
 
 
 def beginning(model: Model, value: Any) -> Model:
-    """The model with another first value. Raises :class:`BadRequest` if it cannot begin so."""
+    """Return a copy of the model with the initial value ``value``. Raises :class:`BadRequest` if unsupported."""
     starting = getattr(model, "starting", None)
     if starting is None:
-        raise BadRequest(f"the model {model.name} has its own first state; change its attribute initial instead")
+        raise BadRequest(f"the model {model.name} has its own initial state; change its attribute initial instead")
     return starting(value)  # type: ignore[no-any-return]
 
 
 def candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> list[tuple[Any, Model]]:
-    """Each first value that the history allows, with the model that begins so; the likeliest first."""
+    """Return (initial value, model starting with it) for each value that the history allows, most likely first.
+
+    ``keys`` holds the operations of each key. :data:`MODELS_OWN` stands for the model's default.
+    """
     if not isinstance(model, Showing):
         return [(MODELS_OWN, model)]
-    seen: dict[Frozen, None] = {}
+    possible: dict[Frozen, None] = {}
     for operations in keys:
         calls = [(o, model.call(o)) for o in operations if o.outcome is not Outcome.FAIL]
         written: dict[Frozen, int] = {}
@@ -70,10 +73,10 @@ def candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> list[tuple[
                 if value not in _EMPTY or operation.returned is None:
                     continue
                 if written.get(value, sys.maxsize) < operation.returned:
-                    seen[value] = None
+                    possible[value] = None
                 elif operation.invoked < overwritten:
                     return [_beginning(model, value)]
-    return [(MODELS_OWN, model), *(_beginning(model, value) for value in seen if value != model.initial)]
+    return [(MODELS_OWN, model), *(_beginning(model, value) for value in possible if value != model.initial)]
 
 
 def _beginning(model: Model, value: Frozen) -> tuple[Any, Model]:

@@ -1,18 +1,20 @@
-"""Promises that must hold after every event.
+"""Invariants of the store, and a monitor that checks them after every event.
 
-An invariant is a small class: a ``name``, the ``kinds`` of events that it wants, and ``look(event)``, which keeps what
-it has to remember and returns a sentence once the promise is broken. :class:`Watch` feeds events to invariants::
+An invariant is a small class with a ``name``, the ``kinds`` of events that it needs, and a method ``look(event)``. That
+method updates the invariant's state and returns a message if the invariant is violated. :class:`Watch` feeds events to
+invariants::
 
     watch = Watch(standard_invariants())
     for event in journal:
         watch.feed(event)
     watch.judge()
 
-A journal that lacks events proves nothing: the watch counts them (``core.events``: numbers of one incarnation of a node
-are gapless, and begin at 1), and answers "unknown" where something is missing and nothing is broken. Events of several
-nodes may arrive in any order; the invariants here do not depend on it.
+An incomplete journal cannot prove that an invariant holds. The events of each incarnation of a node are numbered
+consecutively from 1 (:mod:`gostore.core.events`), so the monitor detects gaps. Its verdict is "unknown" if events are
+missing and no invariant is violated. Events of different nodes may arrive in any order; the invariants in this module
+do not depend on that order.
 
-Promises about states rather than events are plain functions: :func:`lost_writes` and :func:`unequal_replicas`.
+Invariants over final states rather than events are plain functions: :func:`lost_writes` and :func:`unequal_replicas`.
 """
 
 from __future__ import annotations
@@ -30,13 +32,15 @@ if TYPE_CHECKING:
     from gostore.trace import Journal
 
 VIOLATIONS_MAX: Final = 100
-"""Violations that one watch keeps. The first is the cause, and the others follow from it."""
+"""The most violations that one monitor keeps. The first is usually the cause, and the others its consequences."""
 
 GAPS_MAX: Final = 100
-"""Reasons for "unknown" that one watch keeps."""
+"""The most descriptions of missing events that one monitor keeps."""
 
 
 class Holds(StrEnum):
+    """The verdict on a set of invariants: they hold, one is violated, or it is unknown because events are missing."""
+
     FINE = "fine"
     VIOLATED = "violated"
     UNKNOWN = "unknown"
@@ -44,7 +48,7 @@ class Holds(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A broken promise. ``event``: the one that broke it; None for promises about states."""
+    """A violation of an invariant. ``event`` is the event that violated it, or None for an invariant over states."""
 
     invariant: str
     message: str
@@ -58,19 +62,24 @@ class Violation:
 
 
 class Invariant(Protocol):
+    """The interface of an invariant over events: a ``name``, the event ``kinds`` that it needs, and :meth:`look`."""
+
     @property
     def name(self) -> str: ...
     @property
     def kinds(self) -> tuple[str, ...]: ...
 
     def look(self, event: Event) -> str | None:
-        """Take an event of one of ``kinds``; what is broken, in a sentence, or None."""
+        """Process an event of one of ``kinds``. Return a description of the violation, or None."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """What a watch has seen. ``gaps`` say why "fine" cannot be said."""
+    """The result of monitoring invariants: the verdict, the violations and the number of events checked.
+
+    ``gaps`` describes missing events, which prevent the verdict "fine".
+    """
 
     verdict: Holds
     violations: tuple[Violation, ...]
@@ -87,10 +96,10 @@ class Judgement:
 
 
 class Watch:
-    """Feeds events to invariants.
+    """An invariant monitor: it feeds events to invariants and collects their violations.
 
-    ``consecutive``: every event of every node is fed, so that a missing number is a gap. Without it (a subscription to
-    some categories only) tell :meth:`gap` what the journal knows of its gaps.
+    With ``consecutive``, the caller feeds every event of every node, so a skipped sequence number counts as a gap.
+    Without it (for a subscription to only some categories), report the journal's known gaps with :meth:`gap`.
     """
 
     def __init__(self, invariants: Iterable[Invariant], *, consecutive: bool = True) -> None:
@@ -105,7 +114,7 @@ class Watch:
                 self._wanting.setdefault(kind, []).append(invariant)
 
     def feed(self, event: Event) -> Violation | None:
-        """Take an event; the first promise that it breaks, if it does."""
+        """Pass an event to the invariants that need its kind. Return the first violation that it causes, or None."""
         self.events += 1
         if self._consecutive:
             self._count(event)
@@ -122,12 +131,12 @@ class Watch:
     def _count(self, event: Event) -> None:
         latest = self._latest.get(event.node, 0)
         if event.seq not in (1, latest + 1):
-            # Another number may also mean a new incarnation whose first events are missing: a gap just as well.
+            # This may also be a new incarnation whose first events are missing, which is a gap too.
             self.gap(f"{event.node}: event {event.seq} follows {latest or 'nothing'}")
         self._latest[event.node] = event.seq
 
     def gap(self, reason: str) -> None:
-        """Events are missing."""
+        """Record that events are missing. The verdict can then no longer be "fine"."""
         if len(self._gaps) < GAPS_MAX:
             self._gaps[reason] = None
 
@@ -138,10 +147,11 @@ class Watch:
 
 @dataclass(slots=True)
 class _Agreement:
-    """All events of a kind about one subject have to state the same.
+    """An invariant that requires all events about the same subject to report the same value.
 
-    ``subject``: the fields that say what an event is about. ``states``: what it states about that. ``broken``: the
-    sentence for two that differ, with the fields of the event, ``{before}`` and ``{now}``.
+    ``subject`` names the event fields that identify the subject, and ``states`` extracts the reported value from an
+    event. ``broken`` is the message template for two different values; it may use the event's fields, ``{before}`` and
+    ``{now}``.
     """
 
     name: str
@@ -156,12 +166,12 @@ class _Agreement:
         before, first = self._stated.setdefault(subject, (now, event))
         if before == now:
             return None
-        told = {"before": f"{before!r} (event {first.seq} of {first.node})", "now": repr(now)}
-        return self.broken.format_map({**event.data, **told})
+        values = {"before": f"{before!r} (event {first.seq} of {first.node})", "now": repr(now)}
+        return self.broken.format_map({**event.data, **values})
 
 
 class EpochsGrow:
-    """The epoch of a node's view never falls, as long as the node lives."""
+    """The invariant that the epoch of a node's membership view never decreases within one incarnation."""
 
     name = "epochs grow"
     kinds = ("view", "node_started")
@@ -170,7 +180,7 @@ class EpochsGrow:
         self._latest: dict[str, int] = {}
 
     def look(self, event: Event) -> str | None:
-        if event.kind == "node_started":  # a new life may begin at an older epoch: the last one was not saved
+        if event.kind == "node_started":  # a restart may go back to an older epoch, if the latest was not saved
             self._latest.pop(event.node, None)
             return None
         before, now = self._latest.get(event.node, 0), event.data["epoch"]
@@ -179,7 +189,7 @@ class EpochsGrow:
 
 
 def standard_invariants() -> list[Invariant]:
-    """New instances of all invariants of this module that read events."""
+    """Return new instances of all event invariants in this module."""
     return [
         _Agreement(
             "one master per epoch", ("master",), ("epoch",), lambda event: event.data["member"],
@@ -202,7 +212,7 @@ def standard_invariants() -> list[Invariant]:
             "one leader per term", ("raft_leader",), ("group", "term"), lambda event: event.data["leader"],
             "term {term} of {group} has the leaders {before} and {now}",
         ),
-        _Agreement(  # what was committed is never replaced by something else
+        _Agreement(  # a committed entry is never replaced by a different one
             "one commit per index", ("commit",), ("shard", "index"),
             lambda event: [event.data["container"], *event.data["keys"]],
             "index {index} of shard {shard} wrote {before} and {now}",
@@ -211,37 +221,37 @@ def standard_invariants() -> list[Invariant]:
 
 
 def judge_journal(journal: Journal, invariants: Iterable[Invariant] | None = None) -> Judgement:
-    """Feed a journal to invariants (by default the standard ones). Incomplete journals are never "fine"."""
+    """Check a journal against invariants, by default the standard ones. An incomplete journal is never "fine"."""
     watch = Watch(standard_invariants() if invariants is None else invariants, consecutive=False)
     for event in journal:
         watch.feed(event)
     for gap in journal.gaps:
         watch.gap(f"{gap.node}: events are missing: {gap.reason}")
     if not journal.complete:
-        watch.gap("the journal has forgotten or left out events")
+        watch.gap("the journal has dropped or omitted events")
     return watch.judge()
 
 
-# promises about states
+# invariants over final states
 
 _WRITES: Final = ("write", "set", "put", "delete", "cas")
 
 
 def lost_writes(history: History, final: Mapping[Any, Any]) -> list[Violation]:
-    """Acknowledged writes that the final state does not show.
+    """Return a violation for each key whose final value shows that an acknowledged write was lost.
 
-    ``final``: what each key holds at the end, read when no write is running; a key that is missing is not judged. Its
-    value must be that of a write which no other acknowledged write follows (was invoked after its return), or, when
-    nothing was acknowledged, may be what it was. Writes of unknown outcome may have been last, or still be to come.
-    Operations that overwrite count: write, set, put and cas with their value, delete with null. For values that may be
-    anything but hashable, arrays and maps are compared as JSON.
+    ``final`` maps each key to its value at the end, read while no write is running. Keys that are not in ``final``, or
+    that have no acknowledged write, are not checked. The final value must come from a write that no acknowledged write
+    follows (that is, was invoked after its return). A write with an unknown outcome always qualifies, because it may
+    take effect at any time. Only overwriting operations count: write, set, put and cas with their value, and delete
+    with null. Arrays and maps are compared as JSON values, so they need not be hashable.
     """
     keys: dict[Frozen, list[Operation]] = {}
     for operation in history:
         refused = operation.kind == "cas" and operation.result is False
         if operation.kind in _WRITES and operation.outcome is not Outcome.FAIL and not refused:
             keys.setdefault(freeze(operation.key), []).append(operation)
-    found: list[Violation] = []
+    violations: list[Violation] = []
     for key, value in final.items():
         writes = keys.get(freeze(key), [])
         last = max((w.invoked for w in writes if w.outcome is Outcome.OK), default=None)
@@ -254,8 +264,8 @@ def lost_writes(history: History, final: Mapping[Any, Any]) -> list[Violation]:
                 f"{show_value(key)} is {show_value(value)} at the end, but {show_operation(acknowledged)} "
                 f"of {acknowledged.process} (operation {acknowledged.id}) was acknowledged"
             )
-            found.append(Violation("no acknowledged write is lost", message))
-    return found
+            violations.append(Violation("no acknowledged write is lost", message))
+    return violations
 
 
 def _value_of(write: Operation) -> Any:
@@ -265,8 +275,11 @@ def _value_of(write: Operation) -> Any:
 
 
 def unequal_replicas(digests: Mapping[Any, Mapping[str, Hashable]]) -> list[Violation]:
-    """Groups (shards, chunks, directories) whose replicas differ after quiet: group -> node -> digest of its state."""
-    found: list[Violation] = []
+    """Return a violation for each group (shard, chunk or directory) whose replicas differ.
+
+    ``digests`` maps group -> node -> digest of the replica's state, taken when the cluster is quiescent.
+    """
+    violations: list[Violation] = []
     for group, replicas in digests.items():
         by_digest: dict[Hashable, list[str]] = {}
         for node, digest in replicas.items():
@@ -274,5 +287,5 @@ def unequal_replicas(digests: Mapping[Any, Mapping[str, Hashable]]) -> list[Viol
         if len(by_digest) > 1:
             camps = sorted(by_digest.items(), key=lambda camp: (-len(camp[1]), camp[1]))
             message = "; ".join(f"{', '.join(nodes)} have {str(digest)[:24]}" for digest, nodes in camps)
-            found.append(Violation("replicas are equal", f"group {group}: {message}"))
-    return found
+            violations.append(Violation("replicas are equal", f"group {group}: {message}"))
+    return violations

@@ -1,7 +1,8 @@
-"""Linearizability of a history, key by key.
+"""The linearizability checker, which checks each key of a history separately.
 
-A history is linearizable when that of each object is (locality: Herlihy & Wing 1990, theorem 1), so every key is judged
-alone; ``gostore.check.search`` tells how. A key that takes more than the budget is "unknown", never "fine".
+A history is linearizable if and only if the history of each object is (locality: Herlihy & Wing 1990, theorem 1).
+:mod:`gostore.check.search` describes the search for one key. A key that exceeds its budget gets the verdict "unknown",
+never "linearizable".
 """
 
 from __future__ import annotations
@@ -20,16 +21,18 @@ from gostore.check.own import as_judge
 from gostore.check.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Found, Problem, Search
 
 FIRST_STEPS: Final = 20_000
-"""Steps for each key before any key gets more: most violations are found with few."""
+"""The budget of model steps per key in the first pass over all keys. Most violations are found with few steps."""
 
 SETTLED_STEPS: Final = 50_000
-"""Steps for each key that is still undecided when another one is known to be wrong."""
+"""The budget of model steps for each undecided key once another key is known not to be linearizable."""
 
 EXPLAINED_MAX: Final = 16
-"""Keys whose failure is explained; the others are only counted."""
+"""The most keys for which a counterexample is computed. Further non-linearizable keys are only counted."""
 
 
 class Verdict(StrEnum):
+    """The verdict of a linearizability check: linearizable, not linearizable, or unknown within the budget."""
+
     LINEARIZABLE = "linearizable"
     NOT = "not"
     UNKNOWN = "unknown"
@@ -37,7 +40,10 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
-    """One key: ``steps`` are steps of the model; the first that are not linearizable have a ``counterexample``."""
+    """The result of the linearizability check for one key. ``steps`` counts the model steps that it took.
+
+    Only the first :data:`EXPLAINED_MAX` non-linearizable keys have a ``counterexample``.
+    """
 
     key: Any
     verdict: Verdict
@@ -48,14 +54,14 @@ class KeyVerdict:
 
 @dataclass(frozen=True, slots=True)
 class Linearizability:
-    """The judgement of a history."""
+    """The result of a linearizability check of a whole history, with the verdict for each key."""
 
     verdict: Verdict
     model: str
     operations: int
     keys: tuple[KeyVerdict, ...]
     initial: Any = MODELS_OWN
-    """What every key holds at first, if that is not the model's own first value."""
+    """The initial value of every key, or :data:`MODELS_OWN` if the model's default was used."""
 
     @property
     def steps(self) -> int:
@@ -66,28 +72,28 @@ class Linearizability:
         return self.verdict is Verdict.LINEARIZABLE
 
     def figures(self) -> dict[str, Any]:
-        """For reports: how much was done, and which keys are to blame."""
+        """Return statistics for reports: counts of keys and steps, the non-linearizable keys and the initial value."""
         bad = [key.key for key in self.keys if key.verdict is Verdict.NOT]
         first = None if self.initial is MODELS_OWN else self.initial
         return {"keys": len(self.keys), "steps": self.steps, "keys_not": bad, "initial": first}
 
     def text(self) -> str:
-        """The verdict, and for each key that is not linearizable or unknown the reason."""
-        says = {Verdict.LINEARIZABLE: "linearizable", Verdict.NOT: "not linearizable", Verdict.UNKNOWN: "unknown"}
-        silent = sum(key.verdict is Verdict.NOT and key.counterexample is None for key in self.keys)
+        """Return the verdict as text, with an explanation for each key that is not linearizable or is undecided."""
+        labels = {Verdict.LINEARIZABLE: "linearizable", Verdict.NOT: "not linearizable", Verdict.UNKNOWN: "unknown"}
+        unexplained = sum(key.verdict is Verdict.NOT and key.counterexample is None for key in self.keys)
         model = self.model
         if self.initial is not MODELS_OWN:
             model += f", at first {show_value(self.initial)}"
         keys = "1 key" if len(self.keys) == 1 else f"{len(self.keys)} keys"
-        lines = [f"{says[self.verdict]}: {self.operations} operations on {keys} ({model})"]
+        lines = [f"{labels[self.verdict]}: {self.operations} operations on {keys} ({model})"]
         for key in self.keys:
             if key.counterexample is not None:
                 lines.append(key.counterexample.text())
             elif key.verdict is Verdict.UNKNOWN:
                 name = show_value(key.key)
                 lines.append(f"key {name}: no answer within {key.steps:,} steps; a larger budget may give one")
-        if silent:
-            lines.append(f"{silent} more keys are not linearizable")
+        if unexplained:
+            lines.append(f"{unexplained} more keys are not linearizable")
         return "\n".join(lines)
 
     __str__ = text
@@ -101,13 +107,15 @@ def check_linearizable(
     steps_max: int = STEPS_MAX,
     memory_bytes_max: int = MEMORY_BYTES_MAX,
 ) -> Linearizability:
-    """Judge a history. ``model``: a name, or a class with ``step`` (``gostore.check.own``); by default that of the
-    history. The bounds are for each key.
+    """Check whether a history is linearizable.
 
-    ``initial``: what every key holds at first, instead of the model's own first value; :data:`FROM_HISTORY`: the value
-    that the history shows (``gostore.check.initial``).
+    ``model`` is the name of a model, or a class with a ``step`` method (:mod:`gostore.check.own`); the default is the
+    history's model. ``steps_max`` and ``memory_bytes_max`` apply to each key separately.
 
-    Raises :class:`gostore.core.errors.BadRequest` for an unknown model and for an operation that the model lacks.
+    ``initial`` replaces the model's default as the initial value of every key. :data:`FROM_HISTORY` infers it from the
+    history (:mod:`gostore.check.initial`).
+
+    Raises :class:`gostore.core.errors.BadRequest` for an unknown model, or for an operation that the model lacks.
     """
     if model is None:
         model = history.model if isinstance(history, History) else "register"
@@ -119,35 +127,35 @@ def check_linearizable(
         tried = candidates(model, keys.values())
     else:
         tried = [(initial, model if initial is MODELS_OWN else beginning(model, initial))]
-    found: list[Linearizability] = []
-    for first, one in tried:
-        verdicts = _check_keys(one, keys.values(), Budget(steps_max, memory_bytes_max))
+    results: list[Linearizability] = []
+    for first, started_model in tried:
+        verdicts = _check_keys(started_model, keys.values(), Budget(steps_max, memory_bytes_max))
         kinds = [key.verdict for key in verdicts]
         overall = next((v for v in (Verdict.NOT, Verdict.UNKNOWN) if v in kinds), Verdict.LINEARIZABLE)
-        found.append(Linearizability(overall, model.name, sum(map(len, keys.values())), verdicts, first))
+        results.append(Linearizability(overall, model.name, sum(map(len, keys.values())), verdicts, first))
         if overall is Verdict.LINEARIZABLE:
-            return found[-1]
-    return next((one for one in found if one.verdict is Verdict.UNKNOWN), found[0])
+            return results[-1]
+    return next((result for result in results if result.verdict is Verdict.UNKNOWN), results[0])
 
 
 def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -> tuple[KeyVerdict, ...]:
-    """Judge every key: at first with few steps, then the hard ones with the whole budget.
+    """Check every key with a small budget first, and then the undecided keys with the whole budget.
 
-    Where one key is not linearizable, the history is not: the hard ones get :data:`SETTLED_STEPS` then.
+    One non-linearizable key decides the history, so after that the undecided keys get only :data:`SETTLED_STEPS`.
     """
     keys = list(keys)
     verdicts: dict[int, KeyVerdict] = {}
     explained = 0
-    for begin in (FIRST_STEPS, budget.steps):
+    for pass_steps in (FIRST_STEPS, budget.steps):
         for number, operations in enumerate(keys):
             if number in verdicts and verdicts[number].verdict is not Verdict.UNKNOWN:
                 continue
-            wrong = any(verdict.verdict is Verdict.NOT for verdict in verdicts.values())
-            steps = min(begin, budget.steps, SETTLED_STEPS if wrong else budget.steps)
+            violated = any(verdict.verdict is Verdict.NOT for verdict in verdicts.values())
+            steps = min(pass_steps, budget.steps, SETTLED_STEPS if violated else budget.steps)
             if number in verdicts and verdicts[number].steps >= steps:
                 continue
-            part, clear = budget.part(steps), explained < EXPLAINED_MAX
-            verdicts[number] = check_key(model, operations, part, explained=clear, share=1 + explained)
+            part, explains = budget.part(steps), explained < EXPLAINED_MAX
+            verdicts[number] = check_key(model, operations, part, explained=explains, share=1 + explained)
             explained += verdicts[number].counterexample is not None
     return tuple(verdicts[number] for number in range(len(keys)))
 
@@ -155,23 +163,26 @@ def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -
 def check_key(
     model: Model, operations: list[Operation], budget: Budget, *, explained: bool = True, share: int = 1
 ) -> KeyVerdict:
-    """Judge the operations of one key, at least one. ``share``: an explanation gets this part of the usual steps."""
+    """Check whether the operations of one key are linearizable. ``operations`` must not be empty.
+
+    With ``explained``, a violation is shrunk to a counterexample, on the usual budget for that divided by ``share``.
+    """
     key = operations[0].key
     problem = Problem.of(model, operations)
-    given = budget.steps
+    steps_before = budget.steps
     search = Search(problem, budget)
-    found = search.run([problem.start])
-    steps = given - budget.steps
+    result = search.run([problem.start])
+    steps = steps_before - budget.steps
     stuck = search.deepest
-    if found is Found.OUT_OF_BUDGET and (few := contradiction(model, operations)) is not None:
-        found = Found.NONE if few else Found.ORDER
-        if few:
-            problem = Problem.of(model, sorted(few, key=lambda operation: operation.invoked))
+    if result is Found.OUT_OF_BUDGET and (conflicting := contradiction(model, operations)) is not None:
+        result = Found.NONE if conflicting else Found.ORDER
+        if conflicting:
+            problem = Problem.of(model, sorted(conflicting, key=lambda operation: operation.invoked))
             stuck = len(problem.items) - 1
-    if found is Found.ORDER:
+    if result is Found.ORDER:
         return KeyVerdict(key, Verdict.LINEARIZABLE, len(operations), steps)
-    if found is Found.OUT_OF_BUDGET:
+    if result is Found.OUT_OF_BUDGET:
         return KeyVerdict(key, Verdict.UNKNOWN, len(operations), steps)
     effort = Budget(max(EXPLAIN_STEPS_MIN, EXPLAIN_EACH * steps) // share, budget.memory_bytes)
-    why = explain(key, problem, stuck, effort) if explained else None
-    return KeyVerdict(key, Verdict.NOT, len(operations), steps, why)
+    counterexample = explain(key, problem, stuck, effort) if explained else None
+    return KeyVerdict(key, Verdict.NOT, len(operations), steps, counterexample)

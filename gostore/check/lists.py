@@ -1,8 +1,9 @@
-"""Transactions that append to lists, as Elle and Maelstrom record them.
+"""Convert the list-append transactions of Elle and Maelstrom into transactions with versions.
 
-A read returns the whole list, so it shows in which order its elements were appended (Kingsbury & Alvaro, "Elle", VLDB
-2020, section 4): an element's version is its place in the longest list that was read. What the lists contradict at once
-is kept as a *fault* of the transaction that read it. A committed element that was never read came after all others.
+A read returns the whole list, so it reveals the order in which the elements were appended (Kingsbury & Alvaro, "Elle",
+VLDB 2020, section 4). An element's version is its position in the longest list that was read. An anomaly that is
+visible in a list itself is stored in the ``faults`` of the transaction that read it. A committed element that was never
+read is ordered after all those that were.
 """
 
 from __future__ import annotations
@@ -21,39 +22,44 @@ _EXPECTED: Final = "a transaction [[:append KEY VALUE] [:r KEY [VALUES ...]]] or
 _KINDS: Final = {"append": "append", "r": "read", "read": "read", "w": "write", "write": "write"}
 
 REGISTERS: Final = "registers"
-"""The model of transactions that read and write registers."""
+"""The name of the model for transactions that read and write registers."""
 
 Step = Sequence[Any]
-"""(append, read or write; key; value)"""
+"""One micro-operation of a transaction: (kind, key, value), where the kind is append, read or write."""
 
 
 def transactions_history(entries: list[HistoryLine], name: str, reading: Reading) -> History:
-    """A history of ``transactions`` (appends) or ``registers`` (writes). Raises :class:`BadRequest`."""
+    """Build a history from Elle-style transactions: model ``transactions`` for appends, ``registers`` for writes.
+
+    Raises :class:`BadRequest` for a malformed transaction, or if the history mixes appends and writes.
+    """
     steps = [_steps(entry, name) for entry in entries]
-    kinds = {step[0] for one in steps for step in one}
+    kinds = {step[0] for txn_steps in steps for step in txn_steps}
     if {"append", "write"} <= kinds:
         raise broken(name, entries[0].line, "either appends to lists or writes of registers", "both")
     history = History(REGISTERS if "write" in kinds else "transactions")
-    of = {id(entry): one for entry, one in zip(entries, steps, strict=True)}
-    found: list[tuple[Operation, list[Step]]] = []
+    of = {id(entry): txn_steps for entry, txn_steps in zip(entries, steps, strict=True)}
+    transactions: list[tuple[Operation, list[Step]]] = []
 
     def begin(entry: HistoryLine) -> Operation:
         return history.invoke(entry.process, "txn", None, [list(s) for s in of[id(entry)]], time_s=entry.time_s)
 
     pairs: Iterable[tuple[Operation, HistoryLine | None]] = by_process(entries, name, begin)
     if all(entry.type != "invoke" for entry in entries):
-        # Completions only: nothing is known of their order, so they all ran at the same time.
+        # The file has only completions. Their real-time order is unknown, so treat them all as concurrent.
         pairs = [(begin(entry), entry) for entry in entries]
     for operation, entry in pairs:
         if entry is not None:
             finish(history, operation, entry)
-        found.append((operation, of.get(id(entry)) or operation.argument))
+        transactions.append((operation, of.get(id(entry)) or operation.argument))
     if history.model == REGISTERS:
-        for operation, one in found:
-            seen = [list(step) for step in one if step[0] != "read" or step[2] is not None or not reading.nil_unknown]
-            operation.result = seen if operation.known else None
+        for operation, txn_steps in transactions:
+            observed = [
+                list(step) for step in txn_steps if step[0] != "read" or step[2] is not None or not reading.nil_unknown
+            ]
+            operation.result = observed if operation.known else None
     else:
-        _Lists(found).judge()
+        _Lists(transactions).judge()
         for operation in history:
             operation.argument = None
     return history
@@ -74,7 +80,7 @@ def _steps(entry: HistoryLine, name: str) -> list[Step]:
 
 @dataclass(slots=True)
 class _Lists:
-    """Finds the versions, and puts the result of each operation in the form of ``gostore.check.transactions``."""
+    """Derives the versions of list elements, and rewrites each result for :mod:`gostore.check.transactions`."""
 
     transactions: list[tuple[Operation, list[Step]]]
     longest: dict[Frozen, list[Frozen]] = field(default_factory=dict)
@@ -87,9 +93,11 @@ class _Lists:
                     self._append(operation, freeze(key), value)
                 elif operation.known and len(value or ()) > len(self.longest.get(freeze(key), ())):
                     self.longest[freeze(key)] = [freeze(item) for item in value]
-        places = {key: {item: place for place, item in enumerate(items, 1)} for key, items in self.longest.items()}
+        versions = {
+            key: {item: version for version, item in enumerate(items, 1)} for key, items in self.longest.items()
+        }
         for operation, steps in self.transactions:
-            operation.result = self._result(operation, steps, places)
+            operation.result = self._result(operation, steps, versions)
 
     def _append(self, operation: Operation, key: Frozen, value: Any) -> None:
         other = self.writers.setdefault((key, freeze(value)), operation)
@@ -100,13 +108,13 @@ class _Lists:
             )  # fmt: skip
 
     def _result(
-        self, operation: Operation, steps: list[Step], places: dict[Frozen, dict[Frozen, int]]
+        self, operation: Operation, steps: list[Step], versions: dict[Frozen, dict[Frozen, int]]
     ) -> dict[str, Any]:
         reads: dict[str, int] = {}
         writes: list[list[Any]] = []
         later: list[str] = []
         faults: list[list[str]] = []
-        seen: dict[Frozen, list[Frozen]] = {}
+        first_reads: dict[Frozen, list[Frozen]] = {}
         own: dict[Frozen, list[Frozen]] = {}
         me = f"T{operation.id}"
         for kind, raw, value in steps:
@@ -114,9 +122,9 @@ class _Lists:
             if kind == "append":
                 item = freeze(value)
                 own.setdefault(key, []).append(item)
-                place = places.get(key, {}).get(item)
-                if place is not None:
-                    writes.append([label, place])
+                version = versions.get(key, {}).get(item)
+                if version is not None:
+                    writes.append([label, version])
                 elif operation.outcome is not Outcome.FAIL and label not in later:
                     later.append(label)
                 continue
@@ -125,7 +133,7 @@ class _Lists:
             items = [freeze(item) for item in value or ()]
             mine = own.get(key, [])
             before = items[: len(items) - len(mine)]
-            if items[len(before) :] != mine or seen.setdefault(key, before) != before:
+            if items[len(before) :] != mine or first_reads.setdefault(key, before) != before:
                 faults.append(["internal", f"{me} read {_show(items)} from {label}, which contradicts its own steps"])
                 continue
             ahead = [item for item in before if self.writers.get((key, item)) is operation]
@@ -135,24 +143,31 @@ class _Lists:
             reads[label] = len(before)
             faults += self._faults(me, key, label, items)
         for key, mine in own.items():
-            spots = [places[key][item] for item in mine if item in places.get(key, {})]
-            if spots != list(range(spots[0], spots[0] + len(spots))) if spots else False:
+            own_versions = [versions[key][item] for item in mine if item in versions.get(key, {})]
+            if (
+                own_versions != list(range(own_versions[0], own_versions[0] + len(own_versions)))
+                if own_versions
+                else False
+            ):
                 faults.append(["G0", f"others appended between the appends of {me} to {show_value(key)}"])
         return {"reads": [[k, v] for k, v in reads.items()], "writes": writes, "later": later, "faults": faults}
 
     def _faults(self, me: str, key: Frozen, label: str, items: list[Frozen]) -> list[list[str]]:
-        found: list[list[str]] = []
+        faults: list[list[str]] = []
         twice = [item for item, count in Counter(items).items() if count > 1]
         if twice:
-            found.append(["duplicate elements", f"{me} read {twice[0]!r} twice in {label}: {_show(items)}"])
+            faults.append(["duplicate elements", f"{me} read {twice[0]!r} twice in {label}: {_show(items)}"])
         longest = self.longest.get(key, [])
         if items != longest[: len(items)]:
-            text = f"{me} read {_show(items)} from {label}, another read {_show(longest)}: neither begins the other"
-            found.append(["incompatible order", text])
-        strange = [item for item in items if (key, item) not in self.writers]
-        if strange:
-            found.append(["garbage read", f"{me} read {strange[0]!r} from {label}, which was never appended"])
-        return found
+            text = (
+                f"{me} read {_show(items)} from {label}, another read {_show(longest)}: "
+                "neither is a prefix of the other"
+            )
+            faults.append(["incompatible order", text])
+        unwritten = [item for item in items if (key, item) not in self.writers]
+        if unwritten:
+            faults.append(["garbage read", f"{me} read {unwritten[0]!r} from {label}, which was never appended"])
+        return faults
 
 
 def _show(items: list[Frozen]) -> str:

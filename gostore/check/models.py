@@ -1,8 +1,8 @@
-"""Sequential specifications: what one object does when its operations come one after the other.
+"""Sequential specifications (models): how one object behaves when its operations run one at a time.
 
-A model steps from state to state. States are hashable; values of histories become so by :func:`freeze`, which also
-keeps apart what Python calls equal (1, 1.0 and True). A step is deterministic: an operation in a state has one next
-state, or it could not have given the result that it gave there.
+A model is a state machine with hashable states. :func:`freeze` makes the values of a history hashable, and also
+distinguishes values that Python treats as equal (1, 1.0 and True). A step is deterministic: in a given state, an
+operation either leads to exactly one next state, or cannot have returned its recorded result.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from gostore.check.history import Operation, Outcome
 from gostore.core.errors import BadRequest
 
 State = Any
-"""Hashable, and compared by equality."""
+"""The state of a model. It must be hashable, and is compared by equality."""
 
 Frozen = Any
-"""What :func:`freeze` makes: hashable."""
+"""The hashable form of a JSON value, as returned by :func:`freeze`."""
 
 
 class Refused:
-    """The type of :data:`REFUSED`: in this state the operation cannot have given its result."""
+    """The type of :data:`REFUSED`, which a model returns if an operation's result is impossible in the given state."""
 
     __slots__ = ()
 
@@ -36,9 +36,11 @@ REFUSED: Final = Refused()
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """An operation as a model sees it; ``known`` false: its result is unknown. ``reads``: it changes no object.
+    """An operation in the hashable form that a model steps through.
 
-    Operations with a ``rank`` above 0 can only follow each other in the order of their ranks, whatever is between them.
+    ``known`` is false if the result is unknown. ``reads`` is true if the operation does not change the object.
+    Operations with a ``rank`` above 0 must be linearized in the order of their ranks, though others may come between
+    them.
     """
 
     kind: str
@@ -50,29 +52,33 @@ class Call:
 
 
 class Model(Protocol):
-    """The behaviour of one object; one instance serves all keys."""
+    """The interface of a sequential specification of one object. A single instance serves all keys."""
 
     name: str
     initial: State
 
     def call(self, operation: Operation) -> Call:
-        """Translate; raises :class:`BadRequest`, with what was expected, for an operation that the object lacks."""
+        """Convert an operation to a :class:`Call`. Raises :class:`BadRequest` if the object has no such operation."""
         ...
 
     def step(self, state: State, call: Call) -> State | Refused:
-        """The state after ``call``; :data:`REFUSED` when its result cannot be had in ``state``.
+        """Return the state after ``call``, or :data:`REFUSED` if the call's result is impossible in ``state``.
 
-        A call with ``reads`` may refine the state (what is *known* of the object), never change the object.
+        A call with ``reads`` never changes the object, but it may refine the state, which represents what is *known*
+        about the object.
         """
         ...
 
     def show(self, state: State) -> str:
-        """A state in words."""
+        """Return a readable description of a state."""
         ...
 
 
 def freeze(value: Any) -> Frozen:
-    """A hashable form of a value, equal for equal JSON values only. Raises :class:`BadRequest` for other values."""
+    """Return a hashable form of a JSON value or bytes. Two forms are equal only if the JSON values are equal.
+
+    Raises :class:`BadRequest` for a value of any other type.
+    """
     if value is None or isinstance(value, str | bytes) or type(value) is int:
         return value
     if isinstance(value, bool):
@@ -87,7 +93,7 @@ def freeze(value: Any) -> Frozen:
 
 
 def thaw(frozen: Frozen) -> Any:
-    """The inverse of :func:`freeze`."""
+    """Convert a value that :func:`freeze` returned back to the JSON value."""
     if not isinstance(frozen, tuple):
         return frozen
     kind, *rest = frozen
@@ -106,7 +112,7 @@ def expected(operation: Operation, what: str) -> BadRequest:
 
 
 class Base:
-    """What the models share: arguments and results are frozen, results of open operations are unknown."""
+    """Base class of the built-in models. It freezes arguments and results, and ignores results of unknown outcome."""
 
     name = ""
     initial: State = None
@@ -119,20 +125,22 @@ class Base:
         return Call(operation.kind, freeze(operation.argument), result, known, reads, rank)
 
     def fitted(self, operations: Iterable[Operation]) -> Self:
-        """The model for these operations; some have simpler rules when certain values do not occur."""
+        """Return a model specialized for these operations. Some models have simpler rules if certain values never
+        occur.
+        """
         return self
 
     def starting(self, value: Any) -> Self:
-        """The same model, whose object holds ``value`` at first. Raises :class:`BadRequest` if it cannot."""
-        made = copy(self)
-        made.initial = self._first(value)
-        return made
+        """Return a copy of the model with the initial value ``value``. Raises :class:`BadRequest` if it is invalid."""
+        model = copy(self)
+        model.initial = self._first(value)
+        return model
 
     def _first(self, value: Any) -> State:
         return freeze(value)
 
     def _check(self, operation: Operation, known: bool) -> bool:
-        """Whether it only reads."""
+        """Validate the operation and return whether it is read-only. Raises :class:`BadRequest` if it is invalid."""
         raise NotImplementedError
 
     def _rank(self, operation: Operation) -> int:
@@ -143,7 +151,10 @@ class Base:
 
 
 class Register(Base):
-    """A register that begins as null: ``read`` -> value, ``write`` value, ``cas`` [expected, new] -> true or false."""
+    """The model of a compare-and-set register that starts as null.
+
+    Its operations are ``read`` -> value, ``write`` value, and ``cas`` [expected, new] -> true or false.
+    """
 
     name = "register"
 
@@ -160,13 +171,13 @@ class Register(Base):
         raise expected(operation, "read, write VALUE, or cas [EXPECTED, NEW] with the result true or false")
 
     def sees(self, call: Call) -> tuple[Frozen, ...]:
-        """The value that the register held according to this call, if it tells."""
+        """Return the value that this call proves the register held, as a 1-tuple, or an empty tuple."""
         if call.kind == "cas" and call.known and not call.reads:
             return (call.argument[1],)
         return (call.result,) if call.kind == "read" and call.known else ()
 
     def writes(self, call: Call) -> tuple[Frozen, ...]:
-        """The value that this call may leave behind, if any."""
+        """Return the value that this call may write, as a 1-tuple, or an empty tuple for a read-only call."""
         return () if call.reads else (call.argument if call.kind == "write" else call.argument[2],)
 
     def step(self, state: State, call: Call) -> State | Refused:
@@ -174,16 +185,16 @@ class Register(Base):
             return state if not call.known or call.result == state else REFUSED
         if call.kind == "write":
             return call.argument
-        _, expected, new = call.argument
+        _, old, new = call.argument
         if not call.known:
-            return new if state == expected else state
+            return new if state == old else state
         if call.reads:
-            return REFUSED if state == expected else state
-        return new if state == expected else REFUSED
+            return REFUSED if state == old else state
+        return new if state == old else REFUSED
 
 
 class KeyValueText(Base):
-    """A key that begins as the empty string: ``get`` -> value, ``put`` value, ``append`` text."""
+    """The model of an appendable string that starts empty: ``get`` -> value, ``put`` value, and ``append`` string."""
 
     name = "key_value"
     initial: State = ""
@@ -199,11 +210,11 @@ class KeyValueText(Base):
         raise expected(operation, "get -> VALUE, put VALUE or append TEXT")
 
     def sees(self, call: Call) -> tuple[Frozen, ...]:
-        """The value that the key held according to this call, if it tells."""
+        """Return the value that this call proves the key held, as a 1-tuple, or an empty tuple."""
         return (call.result,) if call.kind == "get" and call.known else ()
 
     def writes(self, call: Call) -> tuple[Frozen, ...]:
-        """The value that this call may leave behind, as far as the call shows it."""
+        """Return the string that this call puts or appends, as a 1-tuple, or an empty tuple for a read."""
         return () if call.reads else (call.argument,)
 
     def step(self, state: State, call: Call) -> State | Refused:
@@ -220,10 +231,11 @@ UNKNOWN_VERSION: Final = -1
 
 
 class StoredObject(Base):
-    """An object of db, absent at first: ``set`` value -> version, ``delete`` -> version, ``get`` -> [value, version].
+    """The model of a versioned object in GoStore's database, which is initially absent.
 
-    Versions only grow; 0 means absent. Where a client did not learn a version, it is null. The state is
-    (value, version, greatest version that is known so far), so a read may teach what an unknown write was given.
+    Its operations are ``set`` value -> version, ``delete`` -> version, and ``get`` -> [value, version]. Versions only
+    increase, and 0 means absent. A version that the client did not learn is null. The state is (value, version, highest
+    version known so far), so a read can reveal the version of a write whose result is unknown.
     """
 
     name = "object"
@@ -243,7 +255,7 @@ class StoredObject(Base):
         raise expected(operation, "get -> [VALUE, VERSION], set VALUE -> VERSION or delete -> VERSION")
 
     def _rank(self, operation: Operation) -> int:
-        """A version is written, then read, then replaced by a greater one."""
+        """Return a rank that orders the write of a version before its reads, and those before any higher version."""
         if operation.kind == "get":
             version = operation.result[1]
             return 2 * version + 1 if version else 0
@@ -276,18 +288,18 @@ class StoredObject(Base):
 
 
 MODELS: Final[dict[str, Model]] = {model.name: model for model in (Register(), KeyValueText(), StoredObject())}
-"""All of them; ``gostore.check.objects`` adds lock, queue, set, log, counter and registers."""
+"""All built-in models by name. :mod:`gostore.check.objects` adds lock, queue, set, log, counter and registers."""
 
 
 def model_named(name: str) -> Model:
-    """Raises :class:`BadRequest` that lists the names."""
+    """Return the built-in model ``name``. If there is none, raise a :class:`BadRequest` that lists the names."""
     if name not in MODELS:
         raise BadRequest(f"there is no model {name!r}; there are {', '.join(MODELS)}")
     return MODELS[name]
 
 
 SHOWN_MAX: Final = 60
-"""Characters of a value in a text; of a longer one both ends are shown."""
+"""The most characters shown of a value in a message. The middle of a longer value is omitted."""
 
 
 def show_value(value: Any) -> str:
@@ -299,7 +311,7 @@ def show_value(value: Any) -> str:
 
 
 def show_operation(operation: Operation) -> str:
-    """An operation in words: ``cas [1, 2] -> True``; unknown results are shown as ``?``."""
+    """Format an operation for a message, such as ``cas [1, 2] -> True``. An unknown result is shown as ``?``."""
     words = [operation.kind]
     if operation.argument is not None:
         words.append(show_value(operation.argument))

@@ -1,7 +1,7 @@
-"""Sequential specifications of what protocols offer: lock, queue, set, log, counter, and transactions over registers.
+"""Built-in sequential specifications: lock, queue, set, log, counter, and transactions over registers.
 
-The operations go by several names, as courses and tools do. The results None and True mean that the operation was
-done. False means that it was refused and changed nothing, except for a set, where it has its own meaning.
+Some operations have several names, because courses and tools differ. The results None and True mean that the operation
+succeeded. False means that it was rejected and changed nothing, except in a set, where False has its own meaning.
 """
 
 from __future__ import annotations
@@ -28,15 +28,17 @@ def _done(operation: Operation) -> Operation:
 
 
 def first_items(model: str, value: Any) -> Iterable[Any]:
-    """The first items of an object that holds several. Raises :class:`BadRequest` for anything but a collection."""
+    """Validate and return the initial items of a collection model. Raises :class:`BadRequest` for a non-collection."""
     if isinstance(value, list | tuple | set | frozenset):
         return value
     raise BadRequest(f"a {model} begins with a list of values, such as initial=[1, 2], not with {value!r:.60}")
 
 
 class Lock(Base):
-    """At most one holds it: ``acquire`` (``enter``, ``lock``), ``release`` (``leave``, ``unlock``). The state is the
-    client that holds it, for the reader: any client may release."""
+    """The model of a mutual-exclusion lock: ``acquire`` (``enter``, ``lock``) and ``release`` (``leave``, ``unlock``).
+
+    The state is the client that holds the lock. That name only serves explanations, because any client may release it.
+    """
 
     name = "lock"
 
@@ -65,17 +67,20 @@ class Lock(Base):
 
 
 class Queue(Base):
-    """First in, first out: ``enqueue`` value, ``dequeue`` -> value, or nothing when it is empty or holds a None."""
+    """The model of a FIFO queue: ``enqueue`` value and ``dequeue`` -> value.
+
+    ``dequeue`` returns None if the queue is empty, or if its first item is None.
+    """
 
     name = "queue"
     initial: State = ()
     holds_none = False
-    """Whether None can be in the queue, so that a dequeue that returns it may take something."""
+    """Whether the queue can contain None. If so, a dequeue that returns None may have removed an item."""
 
     def fitted(self, operations: Iterable[Operation]) -> Self:
-        made = copy(self)
-        made.holds_none = None in self.initial or any(o.kind == "enqueue" and o.argument is None for o in operations)
-        return made
+        model = copy(self)
+        model.holds_none = None in self.initial or any(o.kind == "enqueue" and o.argument is None for o in operations)
+        return model
 
     def _first(self, value: Any) -> State:
         return tuple(freeze(item) for item in first_items(self.name, value))
@@ -101,7 +106,11 @@ class Queue(Base):
 
 
 class Set(Base):
-    """``add`` value, ``remove`` value, ``read`` -> all values, in any order; ``contains`` value -> true or false."""
+    """The model of a set.
+
+    Its operations are ``add`` value, ``remove`` value, ``read`` -> all values in any order, and ``contains`` value ->
+    true or false.
+    """
 
     name = "set"
     initial: State = frozenset()
@@ -132,16 +141,18 @@ class Set(Base):
             return state | {call.argument}
         if call.kind == "remove":
             return state - {call.argument}
-        found = state if call.kind == "read" else freeze(call.argument in state)
-        return state if not call.known or call.result == found else REFUSED
+        correct_result = state if call.kind == "read" else freeze(call.argument in state)
+        return state if not call.known or call.result == correct_result else REFUSED
 
     def show(self, state: State) -> str:
         return f"{{{', '.join(sorted(show_value(thaw(item)) for item in state))}}}"
 
 
 class Log(Base):
-    """``append`` value -> its index, or nothing; ``read`` -> all values in order. The first index is 0 or 1: the first
-    that a result names says which."""
+    """The model of an append-only log: ``append`` value -> its index or None, and ``read`` -> all values in order.
+
+    Indices may start at 0 or 1. The first append that returns an index determines which.
+    """
 
     name = "log"
     initial: State = (None, ())
@@ -180,7 +191,10 @@ class Log(Base):
 
 
 class Counter(Base):
-    """Begins at 0: ``add`` amount (1 when there is none) -> the new value, or nothing; ``read`` -> value."""
+    """The model of an integer counter that starts at 0.
+
+    Its operations are ``add`` amount (default 1) -> the new value or None, and ``read`` -> value.
+    """
 
     name = "counter"
     initial: State = 0
@@ -213,18 +227,20 @@ class Counter(Base):
 
 
 class Registers(Base):
-    """Transactions over many registers: ``txn`` [["read", key, value], ["write", key, value], ...], all at once. The
-    state holds those that were written."""
+    """The model of atomic transactions over many registers: ``txn`` [["read", key, value], ["write", key, value], ...].
+
+    The state holds the values of the registers that have been written.
+    """
 
     name = "registers"
     initial: State = frozenset()
     first: Frozen = None
-    """What a register holds that was not written."""
+    """The initial value of every register, which it holds until it is written."""
 
     def starting(self, value: Any) -> Self:
-        made = copy(self)
-        made.first = freeze(value)
-        return made
+        model = copy(self)
+        model.first = freeze(value)
+        return model
 
     def call(self, operation: Operation) -> Call:
         call = super().call(operation)

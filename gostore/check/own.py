@@ -1,4 +1,4 @@
-"""Models that users write: a class with ``step``, as in Porcupine and Knossos.
+"""User-defined sequential specifications: a class with a ``step`` method, as in Porcupine and Knossos.
 
 ::
 
@@ -12,12 +12,13 @@
                 return gs.check.REFUSED
             return state[:-1]
 
-``step`` returns the state after the operation, or :data:`~gostore.check.models.REFUSED` if the operation cannot have
-given its result in ``state``. Where ``operation.known`` is false, the client did not learn the result. ``initial`` is
-the first state. Two attributes are optional: ``reads``, the kinds of operations that never change the state (the check
-is faster then), and ``keyed``, true if the first argument of each request is a key, whose operations are judged alone.
+``step`` returns the state after the operation, or :data:`~gostore.check.models.REFUSED` if the operation's result is
+impossible in ``state``. If ``operation.known`` is false, the client did not learn the result. ``initial`` is the
+initial state. Two attributes are optional. ``reads`` lists the kinds of operations that never change the state, which
+speeds up the check. ``keyed`` is true if the first argument of each request is a key; each key is then checked
+separately.
 
-A state may be any value. One that is not hashable is copied before each step, so ``step`` may change and return it.
+A state may be any value. An unhashable state is copied before each step, so ``step`` may modify and return it.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ from gostore.check.models import REFUSED, Call, Model, Refused, State, freeze, s
 from gostore.core.errors import BadRequest
 
 REMEMBERED_MAX: Final = 100_000
-"""Steps whose result is kept: a search comes to the same state with the same operation again and again."""
+"""The size limit of the cache of ``step`` results. A search applies the same operation to the same state many times."""
 
 
 class _Copied:
-    """A state that is not hashable, compared by its content."""
+    """A hashable wrapper for a mutable state of a user-defined model. It compares states by content."""
 
     __slots__ = ("content", "value")
 
@@ -50,7 +51,7 @@ class _Copied:
 
 
 def _content(value: Any) -> Any:
-    """A hashable value that is equal for states with equal content."""
+    """Return a hashable value that is equal for any two states with equal content."""
     if isinstance(value, list | tuple):
         return (type(value), *map(_content, value))
     if isinstance(value, set | frozenset):
@@ -63,12 +64,12 @@ def _content(value: Any) -> Any:
 
 
 def _by_identity(value: Any) -> bool:
-    """Whether two such objects are equal only if they are the same one."""
+    """Return whether ``value`` is an object with attributes that is hashed by identity rather than by content."""
     return getattr(type(value), "__hash__", None) is object.__hash__ and hasattr(value, "__dict__")
 
 
 def _kept(state: Any) -> State:
-    """The state as the search remembers it."""
+    """Return the state in a form that hashes by content, wrapping it in :class:`_Copied` if necessary."""
     try:
         hash(state)
     except TypeError:
@@ -77,12 +78,12 @@ def _kept(state: Any) -> State:
 
 
 def is_own(model: Any) -> bool:
-    """Whether this is a class or object with ``step``, and not one of our models."""
+    """Return whether ``model`` is a user-defined model: a class or object with ``step`` that is not built in."""
     return callable(getattr(model, "step", None)) and not hasattr(model, "call")
 
 
 class OwnModel:
-    """Makes a :class:`~gostore.check.models.Model` of a class with ``step``."""
+    """Adapts a user's class with a ``step`` method to the :class:`~gostore.check.models.Model` interface."""
 
     def __init__(self, given: Any) -> None:
         try:
@@ -100,13 +101,13 @@ class OwnModel:
         self._steps: dict[tuple[State, Call], State | Refused] = {}
 
     def starting(self, value: Any) -> Self:
-        """The same model with another first state."""
-        made = copy(self)
-        made.initial = _kept(value)
-        return made
+        """Return a copy of the model with the initial state ``value``."""
+        model = copy(self)
+        model.initial = _kept(value)
+        return model
 
     def call(self, operation: Operation) -> Call:
-        """The operation with its client, in a form that can be compared."""
+        """Convert an operation to a hashable :class:`Call` that also identifies its client."""
         known = operation.outcome is Outcome.OK
         argument = (operation.process, freeze(operation.argument))
         result = freeze(operation.result) if known else None
@@ -115,14 +116,14 @@ class OwnModel:
         return call
 
     def step(self, state: State, call: Call) -> State | Refused:
-        """The state after the call, by the user's ``step``. Raises :class:`BadRequest` if that fails."""
-        known = self._steps.get((state, call))
-        if known is None:
-            known = self._step(state, call)
+        """Return the cached or computed result of the user's ``step``. Raises :class:`BadRequest` if that raises."""
+        after = self._steps.get((state, call))
+        if after is None:
+            after = self._step(state, call)
             if len(self._steps) >= REMEMBERED_MAX:
                 self._steps.clear()
-            self._steps[state, call] = known
-        return known
+            self._steps[state, call] = after
+        return after
 
     def _step(self, state: State, call: Call) -> State | Refused:
         operation = self._operations[call]
@@ -137,10 +138,10 @@ class OwnModel:
         return after if after is REFUSED else _kept(after)
 
     def show(self, state: State) -> str:
-        """A state in words."""
+        """Return a readable description of a state."""
         return show_value(state.value if isinstance(state, _Copied) else state)
 
 
 def as_judge(model: Any) -> Model:
-    """The model itself, or one made of the user's class."""
+    """Wrap a user-defined model in :class:`OwnModel`. Return any other argument unchanged."""
     return OwnModel(model) if is_own(model) else model

@@ -1,8 +1,9 @@
-"""Transactions that read and write registers: the writers of what was read, and the order that follows.
+"""The reads-from relation and the known dependencies of transactions that read and write registers.
 
-A read names the write that it saw if that value was written to the register once. The first value of a register comes
-before all others, and a transaction that read one value and wrote another one shows which came first (Kingsbury and
-Alvaro, "Elle", VLDB 2020). ``gostore.check.serial`` looks for an order of the transactions.
+A read identifies the write that it saw if that value was written to the register only once. The initial value of a
+register precedes all others, and a transaction that read one value and wrote another shows which of the two came first
+(Kingsbury and Alvaro, "Elle", VLDB 2020). :mod:`gostore.check.serial` then searches for a serial order of the
+transactions.
 """
 
 from __future__ import annotations
@@ -20,17 +21,20 @@ from gostore.check.history import Operation, Outcome
 from gostore.check.models import Frozen, freeze, show_value, thaw
 
 SUCCESSORS_MAX: Final = 100
-"""Writes that are compared with each read of a first value. More: shorter cycles; the forced order has them all."""
+"""The most anti-dependency edges that are added for one read. A higher limit can give shorter cycles.
+
+The omitted edges are not lost: :mod:`gostore.check.forced` derives them all.
+"""
 
 NEVER: Final = sys.maxsize
 
 Place = tuple[Frozen, Frozen]
-"""(register, value)"""
+"""A value in a particular register: (register, value)."""
 
 
 @dataclass(slots=True, eq=False)
 class Txn:
-    """A transaction: what it read from others, and the last value that it wrote to each register."""
+    """A transaction over registers, reduced to its reads of others' values and its last write to each register."""
 
     name: str
     outcome: Outcome
@@ -39,16 +43,16 @@ class Txn:
     reads: dict[Frozen, Frozen] = field(default_factory=dict)
     writes: dict[Frozen, Frozen] = field(default_factory=dict)
     passing: set[Place] = field(default_factory=set)
-    """Values that it replaced itself."""
+    """The intermediate writes, as (register, value), that this transaction overwrote itself."""
     faults: list[tuple[str, str]] = field(default_factory=list)
 
 
 def txn_of(operation: Operation) -> Txn:
-    """What the steps of an operation amount to."""
+    """Reduce the steps of an operation to a :class:`Txn`, recording reads that contradict its earlier steps."""
     known = operation.outcome is Outcome.OK
     txn = Txn(f"T{operation.id}", operation.outcome, operation.invoked, operation.returned if known else None)
-    for kind, raw, given in operation.result if known else operation.argument or ():
-        key, value = freeze(raw), freeze(given)
+    for kind, raw, raw_value in operation.result if known else operation.argument or ():
+        key, value = freeze(raw), freeze(raw_value)
         if kind == "write":
             if key in txn.writes:
                 txn.passing.add((key, txn.writes[key]))
@@ -56,7 +60,7 @@ def txn_of(operation: Operation) -> Txn:
         elif known:
             expected = txn.writes.get(key, txn.reads.get(key, value))
             if expected != value:
-                text = f"{txn.name} read {show_value(given)} from {show(key)}, where it had {show(expected)} before"
+                text = f"{txn.name} read {show_value(raw_value)} from {show(key)}, where it had {show(expected)} before"
                 txn.faults.append(("internal", text))
             elif key not in txn.writes:
                 txn.reads[key] = value
@@ -64,66 +68,69 @@ def txn_of(operation: Operation) -> Txn:
 
 
 def show(frozen: Frozen) -> str:
-    """A register or a value in words."""
+    """Format a frozen register name or value for a message."""
     return show_value(thaw(frozen))
 
 
 @dataclass(slots=True)
 class Sources:
-    """The writer of each value that was read. ``txns``: those that are known to have happened."""
+    """The reads-from relation of a history: the transaction that wrote each value that was read.
+
+    ``txns`` holds the transactions that are known to have committed. The other fields refer to them by index.
+    """
 
     txns: list[Txn]
     initial: Frozen
     anomalies: list[tuple[str, str]] = field(default_factory=list)
     source: dict[tuple[int, Frozen], int | None] = field(default_factory=dict)
-    """(reader, register) -> writer; None: the value was there at first."""
+    """Maps (reader, register) to the writer of the value that was read, or to None for the initial value."""
     exact: bool = True
-    """Whether every value that was read has one possible writer."""
+    """Whether every value that was read has exactly one possible writer."""
     readers: dict[tuple[Frozen, int | None], list[int]] = field(default_factory=lambda: defaultdict(list))
     writers: dict[Frozen, list[int]] = field(default_factory=lambda: defaultdict(list))
 
 
 def sources(txns: Sequence[Txn], initial: Frozen) -> Sources:
-    """Finds the writer of every value that was read, and the anomalies that show without any order."""
+    """Find the writer of every value that was read, and the anomalies that show without ordering the transactions."""
     written: dict[Place, list[Txn]] = defaultdict(list)
     for txn in txns:
-        for place in (*txn.writes.items(), *txn.passing):
-            written[place].append(txn)
+        for write in (*txn.writes.items(), *txn.passing):
+            written[write].append(txn)
     happened = {txn: None for txn in txns if txn.outcome is Outcome.OK}
-    found = Sources([], initial)
-    saw: list[tuple[Txn, Frozen, Txn | None]] = []
+    result = Sources([], initial)
+    reads: list[tuple[Txn, Frozen, Txn | None]] = []
     for txn in list(happened):
-        found.anomalies += txn.faults
+        result.anomalies += txn.faults
         for key, value in txn.reads.items():
-            writers = [one for one in written[key, value] if one.outcome is not Outcome.FAIL]
+            writers = [writer for writer in written[key, value] if writer.outcome is not Outcome.FAIL]
             if len(writers) + (value == initial) > 1:
-                found.exact = False
+                result.exact = False
             elif value == initial:
-                saw.append((txn, key, None))
+                reads.append((txn, key, None))
             elif writers and writers[0] is not txn and writers[0].writes[key] == value:
                 happened[writers[0]] = None
-                saw.append((txn, key, writers[0]))
+                reads.append((txn, key, writers[0]))
             else:
-                found.anomalies.append(_strange(txn, key, value, written[key, value]))
-    _number(found, [txn for txn in txns if txn in happened], saw)
-    return found
+                result.anomalies.append(_read_anomaly(txn, key, value, written[key, value]))
+    _index_reads(result, [txn for txn in txns if txn in happened], reads)
+    return result
 
 
-def _number(found: Sources, txns: list[Txn], saw: Sequence[tuple[Txn, Frozen, Txn | None]]) -> None:
-    """Enter the transactions that happened, and the source of each read, by their numbers."""
-    found.txns = txns
+def _index_reads(reads_from: Sources, txns: list[Txn], reads: Sequence[tuple[Txn, Frozen, Txn | None]]) -> None:
+    """Fill ``reads_from`` with the committed transactions, and with the writer of each read by transaction index."""
+    reads_from.txns = txns
     numbers = {txn: number for number, txn in enumerate(txns)}
-    for reader, key, writer in saw:
+    for reader, key, writer in reads:
         source = None if writer is None else numbers[writer]
-        found.source[numbers[reader], key] = source
-        found.readers[key, source].append(numbers[reader])
+        reads_from.source[numbers[reader], key] = source
+        reads_from.readers[key, source].append(numbers[reader])
     for number, txn in enumerate(txns):
         for key in txn.writes:
-            found.writers[key].append(number)
+            reads_from.writers[key].append(number)
 
 
-def _strange(txn: Txn, key: Frozen, value: Frozen, writers: Sequence[Txn]) -> tuple[str, str]:
-    """The anomaly of a read whose value no transaction left behind."""
+def _read_anomaly(txn: Txn, key: Frozen, value: Frozen, writers: Sequence[Txn]) -> tuple[str, str]:
+    """Return (name, description) of the anomaly of a read whose value is not the final write of another transaction."""
     text = f"{txn.name} read {show(value)} from {show(key)}"
     if txn in writers:
         return "internal", f"{text} before it wrote that itself"
@@ -135,11 +142,11 @@ def _strange(txn: Txn, key: Frozen, value: Frozen, writers: Sequence[Txn]) -> tu
     return "garbage read", f"{text}, which was never written"
 
 
-# the known order
+# known dependencies
 
 
 def known_order(found: Sources, *, strict: bool) -> Dependencies:
-    """The edges that every order of the writes has in common. Cycles of them have names."""
+    """Build the graph of the dependencies that hold for every order of the writes. Its cycles are named anomalies."""
     graph = Dependencies([txn.name for txn in found.txns], anomalies=list(found.anomalies))
     names = graph.names
 
@@ -148,49 +155,57 @@ def known_order(found: Sources, *, strict: bool) -> Dependencies:
 
     for (key, writer), readers in found.readers.items():
         value = found.initial if writer is None else found.txns[writer].writes[key]
-        saw = f"{show(key)} = {show(value)}"
+        assignment = f"{show(key)} = {show(value)}"
         replacing = [reader for reader in readers if key in found.txns[reader].writes]
         after = replacing
         if writer is None:
-            after = [one for one in found.writers[key] if found.source.get((one, key)) is None]
+            after = [successor for successor in found.writers[key] if found.source.get((successor, key)) is None]
         else:
             for reader in readers:
-                add(writer, reader, "wr", f"{names[reader]} read {saw}, which {names[writer]} wrote")
-            for one in replacing:
-                add(writer, one, "ww", f"{names[one]} replaced {saw}, which {names[writer]} wrote")
+                add(writer, reader, "wr", f"{names[reader]} read {assignment}, which {names[writer]} wrote")
+            for successor in replacing:
+                add(writer, successor, "ww", f"{names[successor]} replaced {assignment}, which {names[writer]} wrote")
         for reader in readers:
-            for one in after[:SUCCESSORS_MAX]:
-                if one != reader and not (reader in replacing and one in replacing):
-                    add(reader, one, "rw", f"{names[reader]} read {saw}, before {names[one]} replaced it")
+            for successor in after[:SUCCESSORS_MAX]:
+                if successor != reader and not (reader in replacing and successor in replacing):
+                    add(
+                        reader,
+                        successor,
+                        "rw",
+                        f"{names[reader]} read {assignment}, before {names[successor]} replaced it",
+                    )
         if len(replacing) > 1:
-            lost = " and ".join(names[one] for one in replacing[:5])
-            graph.anomalies.append(("G-single", f"{lost} both read {saw} and replaced it (lost update)"))
+            lost = " and ".join(names[successor] for successor in replacing[:5])
+            graph.anomalies.append(("G-single", f"{lost} both read {assignment} and replaced it (lost update)"))
     if strict:
         for source, target in real_time(found.txns):
             graph.add(Edge(source, target, "rt"))
-        for reader, one, key in _overtaken(found):
-            why = f"{names[reader]} read an older value of {show(key)} than {names[one]} wrote"
-            add(reader, one, "rw", why)
+        for reader, successor, key in _stale_reads(found):
+            why = f"{names[reader]} read an older value of {show(key)} than {names[successor]} wrote"
+            add(reader, successor, "rw", why)
     return graph
 
 
-def _overtaken(found: Sources) -> Iterator[tuple[int, int, Frozen]]:
-    """(reader, writer, register) where the writer began after the write that was read had returned."""
-    for key, writers in found.writers.items():
-        later = sorted(writers, key=lambda number: found.txns[number].invoked)
-        begins = [found.txns[number].invoked for number in later]
+def _stale_reads(reads_from: Sources) -> Iterator[tuple[int, int, Frozen]]:
+    """Yield (reader, writer, register) where real time proves that the reader saw an older value than the writer's.
+
+    That is the case if the writer was invoked after the write that the reader saw had returned.
+    """
+    for key, writers in reads_from.writers.items():
+        later = sorted(writers, key=lambda number: reads_from.txns[number].invoked)
+        begins = [reads_from.txns[number].invoked for number in later]
         for writer in (None, *writers):
-            end = -1 if writer is None else ended(found.txns[writer])
+            end = -1 if writer is None else ended(reads_from.txns[writer])
             first = NEVER
             for number in later[bisect_right(begins, end) :]:
-                if found.txns[number].invoked > first:
+                if reads_from.txns[number].invoked > first:
                     break
-                first = min(first, ended(found.txns[number]))
-                for reader in found.readers.get((key, writer), ()):
+                first = min(first, ended(reads_from.txns[number]))
+                for reader in reads_from.readers.get((key, writer), ()):
                     if reader != number:
                         yield reader, number, key
 
 
 def ended(txn: Txn) -> int:
-    """When the transaction had returned; :data:`NEVER` if it did not."""
+    """Return the history position at which the transaction returned, or :data:`NEVER` if it did not."""
     return NEVER if txn.returned is None else txn.returned

@@ -1,20 +1,21 @@
-"""Executes transactions over registers one after the other, to find a serial order quickly.
+"""Find a serial order of register transactions quickly, by executing them greedily and backtracking on deadlock.
 
 Theory of operation
 -------------------
-A transaction can be executed when all that have to come before it are done, and when the values that it replaces have
-been read by everybody who reads them. Of those that can, the one that ended first is next: in most histories, that is
-the order in which they really took effect.
+A transaction can be executed when all its required predecessors have been executed, and when the values that it
+overwrites have been read by all their readers. Among the executable transactions, the one that returned first goes
+next. In most histories, that is the order in which they really took effect.
 
-If all that are left wait for each other, some value was written too early. The method is then *dependency-directed
-backtracking* (Zabih and McAllester, "Non-Deterministic Lisp with Dependency-Directed Backtracking", AAAI 1987): the
-circle of those that wait shows which execution was to blame, so that one is taken back, with all that came after it,
-and what was learned is kept. An example, in the order in which the transactions ended::
+If all remaining transactions wait for each other, some value was written too early. The algorithm then uses
+*dependency-directed backtracking* (Zabih and McAllester, "Non-Deterministic Lisp with Dependency-Directed
+Backtracking", AAAI 1987). The wait-for cycle shows which transaction was executed too early. That transaction and all
+later ones are undone, and the ordering constraint that was learned is kept. Here is an example, in the order in which
+the transactions returned::
 
     A: write x = 1      B: write x = 2      C: read x = 2, write y = 1      D: read x = 1, read y = 1
 
-A is executed first. D waits for C, C for B, and B for D, which has not read x = 1 yet. So A was too early: B has to
-come before A. A is taken back, and now B, C, A, D can be executed.
+A is executed first. D waits for C, C waits for B, and B waits for D, which has not read x = 1 yet. So A was too early,
+and B must precede A. A is undone, and now B, C, A, D can be executed.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ from gostore.check.registers import Sources, ended, show
 NOTHING_BUSY: Final = object()
 
 Order = list[dict[int, str]]
-"""For each transaction those that have to come after it, with the reason."""
+"""Ordering constraints: for each transaction index, the transactions that must follow it, each with the reason."""
 
 
 def sources_first(found: Sources) -> Order:
-    """Every write before those that read it."""
+    """Return the ordering constraints that put every writer before the transactions that read from it."""
     after: Order = [{} for _ in found.txns]
     for (key, writer), readers in found.readers.items():
         for reader in readers:
@@ -46,7 +47,7 @@ def sources_first(found: Sources) -> Order:
 
 
 def by_time(found: Sources) -> Order:
-    """Also the order of real time, and for each register that of its values as far as time tells."""
+    """Return the constraints of :func:`sources_first` plus real-time order, and the write order that time implies."""
     after = sources_first(found)
     for source, target in real_time(found.txns):
         after[source].setdefault(target, "")
@@ -57,8 +58,8 @@ def by_time(found: Sources) -> Order:
             first = min(ended(found.txns[number]) for number in group)
             groups.append((first, max(found.txns[number].invoked for number in group), writer))
         groups.sort()
-        for place, (_, last, writer) in enumerate(groups):
-            for before in range(min(place, bisect_left(groups, (last,))) - 1, -1, -1):
+        for index, (_, last, writer) in enumerate(groups):
+            for before in range(min(index, bisect_left(groups, (last,))) - 1, -1, -1):
                 after[groups[before][2]].setdefault(writer, "")
                 if before and groups[before - 1][0] < groups[before][1]:
                     break
@@ -66,10 +67,13 @@ def by_time(found: Sources) -> Order:
 
 
 class Replay:
-    """One attempt. ``after``: for each transaction those that have to come later; ``spend`` is told of each step."""
+    """One attempt to find a serial order by greedy execution with backtracking.
+
+    ``after`` lists, for each transaction, those that must follow it. ``spend`` is called with the steps used.
+    """
 
     def __init__(self, found: Sources, after: Order, spend: Callable[[int], None]) -> None:
-        self._found = found
+        self._sources = found
         self._after = [set(targets) for targets in after]
         self._before: list[set[int]] = [set() for _ in after]
         for source, targets in enumerate(after):
@@ -77,27 +81,27 @@ class Replay:
                 self._before[target].add(source)
         self._spend = spend
         self._missing = [len(sources) for sources in self._before]
-        """For each transaction, how many of those before it have not been executed."""
-        self._unread = {place: len(those) for place, those in found.readers.items()}
-        """How many have yet to read a value."""
+        """For each transaction, the number of its required predecessors that have not been executed yet."""
+        self._unread = {version: len(readers) for version, readers in found.readers.items()}
+        """For each (register, writer), the number of transactions that have yet to read that value."""
         self._writer: dict[Frozen, int | None] = {}
-        """The writer of the value that a register holds."""
+        """For each register, the transaction that wrote its current value."""
         self._executed: list[tuple[int, dict[Frozen, int | None]]] = []
-        """What was executed, in order, with the writers of the values that it replaced."""
+        """The executed transactions in order, each with the previous writers of its registers, for undoing it."""
         self._position: dict[int, int] = {}
-        """Of each transaction that was executed, its position in that order."""
+        """Maps each executed transaction to its index in the execution order."""
         self._ready: list[tuple[int, int]] = []
-        """Those that may be executed, by the time of their end."""
+        """A heap of the transactions that are ready to execute: read-only ones first, then by return position."""
         self._in_ready = bytearray(len(after))
         self._blocked: dict[Frozen, list[tuple[int, int]]] = defaultdict(list)
-        """For each register those that would replace its value, which others have yet to read."""
+        """For each register, the transactions that wait to overwrite it until its current value has been read."""
         self._learned: list[tuple[int, int]] = []
-        """Pairs of which the first has to come before the second."""
+        """The learned constraints, as pairs in which the first transaction must precede the second."""
         self._choices: list[tuple[list[tuple[int, int]], int]] = []
-        """The pairs that could have been learned instead, and how many had been learned before."""
+        """The backtracking stack: the untried constraints of each choice, and how many were learned before it."""
 
     def run(self) -> bool:
-        """Whether all could be executed; false means only that this attempt failed."""
+        """Return whether all transactions could be executed. False means only that this attempt failed."""
         for number in range(len(self._after)):
             self._push(number)
         while len(self._executed) < len(self._after):
@@ -117,21 +121,21 @@ class Replay:
             heapq.heappush(self._ready, self._entry(number))
 
     def _entry(self, number: int) -> tuple[int, int]:
-        txn = self._found.txns[number]
+        txn = self._sources.txns[number]
         return (ended(txn) if txn.writes else -1, number)
 
     def _busy(self, number: int) -> Frozen:
-        """A register that it writes and that others have yet to read; :data:`NOTHING_BUSY` if there is none."""
-        for key in self._found.txns[number].writes:
+        """Return a register that this transaction writes and others have yet to read, or :data:`NOTHING_BUSY`."""
+        for key in self._sources.txns[number].writes:
             value = self._writer.get(key)
-            own = self._found.source.get((number, key), NOTHING_BUSY) == value
+            own = self._sources.source.get((number, key), NOTHING_BUSY) == value
             if self._unread.get((key, value), 0) > own:
                 return key
         return NOTHING_BUSY
 
     def _try(self, number: int) -> None:
         key = self._busy(number)
-        txn = self._found.txns[number]
+        txn = self._sources.txns[number]
         if key is not NOTHING_BUSY:
             heapq.heappush(self._blocked[key], self._entry(number))
             for other in txn.writes:
@@ -149,20 +153,20 @@ class Replay:
             self._push(target)
 
     def _read(self, number: int, change: int) -> None:
-        for key in self._found.txns[number].reads:
-            if (number, key) in self._found.source:
-                self._unread[key, self._found.source[number, key]] += change
+        for key in self._sources.txns[number].reads:
+            if (number, key) in self._sources.source:
+                self._unread[key, self._sources.source[number, key]] += change
 
     def _release(self, key: Frozen) -> None:
-        """After a change of a register: let those that this may have unblocked try again."""
+        """Requeue the transactions that a read or write of this register may have unblocked."""
         value = self._writer.get(key)
         if self._unread.get((key, value), 0) == 1:  # the last reader may be the one that replaces the value
-            for reader in self._found.readers[key, value]:
+            for reader in self._sources.readers[key, value]:
                 self._push(reader)
         self._wake(key)
 
     def _wake(self, key: Frozen) -> None:
-        """If everybody has read this register, let the next one try to write it."""
+        """Requeue the next transaction that waits to write the register, if its current value has no readers left."""
         if not self._unread.get((key, self._writer.get(key)), 0):
             while self._blocked[key]:
                 number = heapq.heappop(self._blocked[key])[1]
@@ -171,9 +175,9 @@ class Replay:
                     return
 
     def _resolve(self) -> bool:
-        """All that are left wait: take back what was written too early. False if nothing was, so there is no order.
+        """Resolve a deadlock by undoing a write that was executed too early. Return False if no choice is left.
 
-        From a transaction that waits, follow what it waits for, until one is met again: that is the circle.
+        The wait-for cycle is found by following the waits from any remaining transaction until one repeats.
         """
         number = next(number for number in range(len(self._after)) if number not in self._position)
         path: dict[int, tuple[int | None, int] | None] = {}
@@ -181,7 +185,7 @@ class Replay:
             self._spend(1)
             if self._missing[number]:
                 path[number] = None
-                number = next(one for one in self._before[number] if one not in self._position)
+                number = next(other for other in self._before[number] if other not in self._position)
                 continue
             key = self._busy(number)
             if key is NOTHING_BUSY:
@@ -190,10 +194,10 @@ class Replay:
             writer = self._writer.get(key)
             path[number] = (writer, number)
             number = next(
-                one for one in self._found.readers[key, writer] if one not in self._position and one != number
+                other for other in self._sources.readers[key, writer] if other not in self._position and other != number
             )
-        circle = list(path)[list(path).index(number) :]
-        choices = [(late, early) for one in circle for early, late in [path[one] or (None, 0)] if early is not None]
+        cycle = list(path)[list(path).index(number) :]
+        choices = [(late, early) for other in cycle for early, late in [path[other] or (None, 0)] if early is not None]
         if choices:
             choices.sort(key=lambda choice: self._position[choice[1]])
             return self._choose(choices)
@@ -206,7 +210,7 @@ class Replay:
         return False
 
     def _choose(self, choices: list[tuple[int, int]]) -> bool:
-        """Demand that the first of the last pair comes before the second; the other pairs are tried if that fails."""
+        """Enforce the last ordering constraint in ``choices``, and keep the others as alternatives for backtracking."""
         first, second = choices.pop()
         self._choices.append((choices, len(self._learned)))
         if second in self._position:
@@ -225,10 +229,10 @@ class Replay:
             self._missing[second] -= 1
             self._push(second)
 
-    def _take_back(self, place: int) -> None:
+    def _take_back(self, position: int) -> None:
         undone = []
         keys: dict[Frozen, None] = {}
-        while len(self._executed) > place:
+        while len(self._executed) > position:
             number, replaced = self._executed.pop()
             undone.append(number)
             del self._position[number]
@@ -236,7 +240,7 @@ class Replay:
             self._read(number, 1)
             for target in self._after[number]:
                 self._missing[target] += 1
-            keys |= dict.fromkeys((*self._found.txns[number].reads, *replaced))
+            keys |= dict.fromkeys((*self._sources.txns[number].reads, *replaced))
         self._spend(len(undone))
         for number in undone:
             self._push(number)

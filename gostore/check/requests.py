@@ -1,8 +1,8 @@
-"""Translates the requests to a protocol into the operations of a model.
+"""Map the client requests of a protocol cluster to the operations of a model.
 
-A protocol cluster records every request as it was asked: its name and arguments, and which node it went to. A model
-knows its operations by one name; protocols call them as their authors like. :data:`NAMES` holds the usual ones, and
-``kinds`` of :func:`as_model` adds others.
+A protocol cluster records each request as it was made: its name, its arguments and its target node. A model has one
+name for each operation, but protocol authors choose their own. :data:`NAMES` holds the common synonyms, and the
+argument ``kinds`` of :func:`as_model` adds others.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from gostore.check.own import OwnModel
 from gostore.core.errors import BadRequest
 
 MODEL: Final = "requests"
-"""Of a history of requests; each argument is ``{"node": name, "args": [...]}``."""
+"""The model name of a history of raw requests. Each operation's argument is ``{"node": name, "args": [...]}``."""
 
 NAMES: Final[dict[str, dict[str, str]]] = {
     "lock": dict.fromkeys(("acquire", "enter", "lock", "take"), "acquire")
@@ -34,28 +34,28 @@ NAMES: Final[dict[str, dict[str, str]]] = {
     | dict.fromkeys(("cas", "compare_and_set"), "cas"),
     "key_value": {"get": "get", "read": "get", "put": "put", "write": "put", "append": "append"},
 }
-"""Model -> what protocols call an operation -> what the model calls it."""
+"""Common request names for each model's operations: model -> request name -> operation name."""
 
 _ARGUMENTS: Final = {"write": 1, "cas": 2, "put": 1, "append": 1, "add": 1, "remove": 1, "contains": 1, "enqueue": 1}
-"""Arguments besides a key."""
+"""The number of arguments that each operation takes, not counting a key."""
 
 _KEYED: Final = ("register", "key_value", "lock")
 
 
 def as_model(history: History, model: str | OwnModel, kinds: Mapping[str, str | None] | None = None) -> History:
-    """The same operations, in the same order, for ``model``.
+    """Convert a history of requests into a history of ``model``'s operations. Return any other history unchanged.
 
-    ``kinds``: further names, such as ``{"grab": "acquire"}``; None leaves the requests of that name out. Raises
-    :class:`BadRequest` for a request that the model does not have.
+    ``kinds`` maps additional request names to operations, such as ``{"grab": "acquire"}``. Mapping a name to None omits
+    those requests. Raises :class:`BadRequest` for a request that the model does not have.
     """
     if history.model != MODEL:
         return history
     if isinstance(model, OwnModel):
         return _for_own(history, model, kinds or {})
     if model not in NAMES:
-        raise BadRequest(f"requests cannot be judged as {model!r}; there are {', '.join(NAMES)}")
+        raise BadRequest(f"requests cannot be checked against {model!r}; the models are {', '.join(NAMES)}")
     names: dict[str, str | None] = {**NAMES[model], **(kinds or {})}
-    found = History(model)
+    converted = History(model)
     for operation in history:
         if operation.kind not in names:
             raise BadRequest(
@@ -64,23 +64,23 @@ def as_model(history: History, model: str | OwnModel, kinds: Mapping[str, str | 
             )
         kind = names[operation.kind]
         if kind is not None:
-            found.operations.append(_translated(operation, kind, model))
-    found.seed, found.run = history.seed, history.run
-    return found
+            converted.operations.append(_translated(operation, kind, model))
+    converted.seed, converted.run = history.seed, history.run
+    return converted
 
 
 def _for_own(history: History, model: OwnModel, kinds: Mapping[str, str | None]) -> History:
-    """Requests for a model of the user's own: one argument is itself, several are a list."""
-    found = History(model.name)
+    """Convert requests for a user-defined model. A single argument is passed as it is, and several as a list."""
+    converted = History(model.name)
     for operation in history:
         kind = kinds.get(operation.kind, operation.kind)
         args = list(operation.argument["args"])
         if kind is not None:
             key = args.pop(0) if model.keyed and args else None
             argument = None if not args else args[0] if len(args) == 1 else args
-            found.operations.append(replace(operation, kind=kind, key=key, argument=argument))
-    found.seed, found.run = history.seed, history.run
-    return found
+            converted.operations.append(replace(operation, kind=kind, key=key, argument=argument))
+    converted.seed, converted.run = history.seed, history.run
+    return converted
 
 
 def _translated(operation: Operation, kind: str, model: str) -> Operation:

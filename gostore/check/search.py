@@ -1,31 +1,33 @@
-"""Is there an order of these operations that explains every result? One key, one object.
+"""The search for a linearization of one object's operations: an order that explains every result.
 
 Theory of operation
 -------------------
-A history is linearizable when every operation can be given one moment between its invocation and its return so that
-the results are those of the operations one after the other at these moments (Herlihy & Wing, "Linearizability", TOPLAS
-1990). The search tries orders (Wing & Gong, "Testing and verifying concurrent objects", JPDC 1993) and remembers where
-it has been (Lowe, "Testing for linearizability", CCPE 2017), as Porcupine does.
+A history is linearizable if every operation can be assigned a point between its invocation and its return, such that
+executing the operations in the order of these points gives the recorded results (Herlihy & Wing, "Linearizability",
+TOPLAS 1990). The search tries orders (Wing & Gong, "Testing and verifying concurrent objects", JPDC 1993) and memoizes
+the configurations that it has visited (Lowe, "Testing for linearizability", CCPE 2017), as Porcupine does. To *place*
+an operation is to append it to the linearization.
 
-*Required* operations are sorted by their return. A configuration is ``(first, mask, state, used)``: all required
-operations before ``first`` have been placed, of those behind it the ones in ``mask`` (bit i is operation ``first + i``,
-so masks stay as short as the history is concurrent), the object is in ``state``, and of the open operations ``used``
-many of each class. The next operation may be any that was invoked before ``first`` returned, for otherwise ``first``
-would have to be placed after it. The history is linearizable when all required operations have been placed.
+*Required* operations (those that succeeded) are sorted by their return. A configuration is
+``(first, mask, state, used)``. All required operations before ``first`` have been placed, and so have the later ones in
+``mask``. Bit i stands for operation ``first + i``, so the length of a mask depends only on the concurrency of the
+history. The object is in ``state``, and ``used`` counts the placed open operations of each class. The next operation
+may be any that was invoked before ``first`` returned; one that was invoked later must follow ``first``. The history is
+linearizable if all required operations can be placed.
 
-*Open* operations (unknown outcome) may be placed anywhere after their invocation or nowhere, so nothing ever waits for
-them. Those that ask the same form a class: they can be told apart by their invocation only, so the earliest is used
-first, and a number says all. A configuration that has used fewer, all else being equal, can do whatever the other can:
-the other is dropped.
+*Open* operations (unknown outcome) may be placed anywhere after their invocation, or not at all, so no operation has to
+wait for them. Open operations with identical calls form a class. They differ only in their invocation, so the earliest
+is used first and a count is enough to track them. A configuration that has used fewer of them, all else being equal,
+subsumes the other, which is pruned.
 
-*Optional* operations are required ones whose constraint was lifted: placed within their interval with any result, or
-not at all. Every order of the original history is one of the lifted history, so when the lifted one has no order, the
-original has none. The explanation of a failure (``gostore.check.counterexample``) lives by that.
+*Optional* operations are required ones whose constraint was lifted: they are placed within their interval with any
+result, or not at all. Every linearization of the original history is also one of the lifted history, so if the lifted
+history has none, neither has the original. :mod:`gostore.check.counterexample` relies on this to shrink a violation.
 
-Three more cuts. Where results tell in which order operations follow each other (versions that only grow), only the
-lowest of them is tried. An operation that only reads and fits the state *now* is placed at once, with no alternative:
-any order that places it later stays an order when it is moved here. An open or optional operation that does not change
-the state is not placed: it may as well happen later or never.
+Three more rules prune the search. If results reveal the order of some operations (versions that only increase), only
+the lowest-ranked one is tried next. A read-only operation that matches the current state is placed immediately, without
+alternatives, because any linearization that places it later stays valid if it is moved here. An open or optional
+operation that would not change the state is not placed, because it may just as well happen later or never.
 
 The problem is NP-complete (Gibbons & Korach 1997), so a :class:`Budget` bounds steps and memory.
 """
@@ -43,33 +45,41 @@ from gostore.check.history import Operation, Outcome
 from gostore.check.models import REFUSED, Base, Call, Model, State
 
 STEPS_MAX: Final = 2_000_000
-"""Steps of the model for one key. A million takes about two seconds; what is harder is answered "unknown"."""
+"""The default budget of model steps per key. A million take about two seconds. Beyond it the verdict is "unknown"."""
 
 MEMORY_BYTES_MAX: Final = 512 << 20
-"""About what the configurations of one search may take."""
+"""The default limit on the estimated memory that the configurations of one search may use."""
 
 _CONFIGURATION_BYTES: Final = 400
-"""A configuration in the memory and on the stack, without the state's own size (measured with tracemalloc)."""
+"""The memory of one configuration in the visited set and on the stack, without its state (measured with tracemalloc).
+"""
 
 Configuration = tuple[int, int, State, tuple[int, ...]]
-"""(first, mask, state, used)"""
+"""A node of the linearizability search: (first, mask, state, used).
+
+These are the index of the first unplaced required operation, a bit mask of the later ones that are placed, the model's
+state, and the number of placed operations in each class of open operations.
+"""
 
 
 @dataclass(slots=True)
 class Budget:
-    """How much a search may take. It is used up by what runs under it."""
+    """The model steps and the memory that a search may still use. The search subtracts from them as it runs."""
 
     steps: int = STEPS_MAX
     memory_bytes: int = MEMORY_BYTES_MAX
 
     def part(self, steps: int) -> Budget:
-        """A smaller one for a part of the work."""
+        """Return a separate budget of at most ``steps`` steps for a subtask. This budget is not charged for it."""
         return Budget(min(self.steps, steps), self.memory_bytes)
 
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """A required or optional operation of a search, with its interval of positions. ``dropped``: as if it were not."""
+    """A completed operation in a linearizability search, with the history positions of its invocation and return.
+
+    An ``optional`` operation may be left out of the linearization. A ``dropped`` read is ignored.
+    """
 
     operation: Operation
     call: Call
@@ -81,13 +91,18 @@ class Item:
 
 @dataclass(frozen=True, slots=True)
 class OpenClass:
-    """Open operations that ask the same; ``invoked`` is sorted."""
+    """A group of interchangeable operations with identical calls and unknown outcomes.
+
+    ``invoked`` holds the sorted positions of their invocations.
+    """
 
     call: Call
     invoked: tuple[int, ...]
 
 
 class Found(Enum):
+    """The result of a search: a linearization exists, none exists, or the budget ran out."""
+
     ORDER = "an order exists"
     NONE = "no order exists"
     OUT_OF_BUDGET = "unknown"
@@ -95,7 +110,10 @@ class Found(Enum):
 
 @dataclass(slots=True)
 class Problem:
-    """The operations of one key, ready to be searched. ``items`` are sorted by their return."""
+    """The input of a linearizability search: a model, and the completed and open operations of one key.
+
+    ``items`` are the completed operations, sorted by their return.
+    """
 
     model: Model
     items: Sequence[Item]
@@ -103,7 +121,10 @@ class Problem:
 
     @classmethod
     def of(cls, model: Model, operations: Sequence[Operation]) -> Problem:
-        """Drops what surely did not happen and open reads. Raises :class:`BadRequest` for what the model lacks."""
+        """Build the search problem for these operations, omitting failed operations and reads with an unknown outcome.
+
+        Raises :class:`BadRequest` for an operation that the model lacks.
+        """
         model = model.fitted(operations) if isinstance(model, Base) else model
         items: list[Item] = []
         unknown: list[Operation] = []
@@ -122,7 +143,7 @@ class Problem:
 
 
 def open_classes(calls: Iterable[tuple[Call, int]]) -> list[OpenClass]:
-    """Group (call, invoked) by what they ask; those that only read say nothing and are dropped."""
+    """Group (call, invocation position) pairs by call. Open reads constrain nothing and are omitted."""
     groups: dict[Call, list[int]] = {}
     for call, invoked in calls:
         if not call.reads:
@@ -131,7 +152,7 @@ def open_classes(calls: Iterable[tuple[Call, int]]) -> list[OpenClass]:
 
 
 class Search:
-    """One run over a problem, from some configurations to the point where ``upto`` required operations are placed."""
+    """A depth-first search for a linearization, which ends when the first ``upto`` required operations are placed."""
 
     def __init__(self, problem: Problem, budget: Budget, *, upto: int | None = None, every: bool = False) -> None:
         self.model = problem.model
@@ -139,22 +160,22 @@ class Search:
         self.open = problem.open
         self.upto = len(problem.items) if upto is None else upto
         self.every = every
-        """Go on after the first order, to collect in :attr:`ends` every configuration that can be met at ``upto``."""
+        """Whether to continue after the first success, collecting all configurations at ``upto`` in :attr:`ends`."""
         self.ends: list[Configuration] = []
         self.deepest = 0
-        """The operations before this one have an order; whether it can join them, this search did not find."""
+        """The index of the first operation that the search has never placed together with all earlier ones."""
         self._budget = budget
         self._seen: dict[tuple[int, int, State], list[tuple[int, ...]]] = {}
         self._windows: dict[int, list[int]] = {}
         self._earliest_behind = self._suffix_minima()
 
     def _suffix_minima(self) -> list[int]:
-        """For each position the earliest invocation of the items from there on."""
+        """Return, for each index, the earliest invocation position among the items from that index on."""
         backwards = [sys.maxsize, *(item.invoked for item in reversed(self.items))]
         return list(accumulate(backwards, min))[::-1]
 
     def _window(self, first: int) -> list[int]:
-        """The items behind ``first`` that were invoked before it returned."""
+        """Return the indices of the items after ``first`` that were invoked before it returned."""
         window = self._windows.get(first)
         if window is None:
             window, returned, index = [], self.items[first].returned, first + 1
@@ -183,7 +204,7 @@ class Search:
         return Found.ORDER if self.ends else Found.NONE
 
     def _new(self, configuration: Configuration) -> bool:
-        """Whether no configuration that is at least as good has been visited. If so, this one is stored."""
+        """Mark the configuration as visited and return True, unless a visited configuration subsumes it."""
         first, mask, state, used = configuration
         known = self._seen.setdefault((first, mask, state), [])
         for other in known:
@@ -194,7 +215,7 @@ class Search:
         return True
 
     def _place_reads(self, first: int, mask: int, state: State, used: tuple[int, ...]) -> Configuration:
-        """Place every read that fits the state now."""
+        """Place every read that matches the current state, and return the resulting configuration."""
         step = self.model.step
         items = self.items
         placed = True
@@ -212,11 +233,11 @@ class Search:
         return (first, mask, state, used)
 
     def _successors(self, configuration: Configuration) -> list[Configuration]:
-        """What may come next; the most promising first: what must return soonest, and open operations last."""
+        """Return the next configurations, most promising first: in order of return, with open operations last."""
         first, mask, state, used = configuration
         step = self.model.step
         items = self.items
-        found: list[Configuration] = []
+        successors: list[Configuration] = []
         waiting = [i for i in (first, *self._window(first)) if not mask >> (i - first) & 1]
         rank = min((items[i].call.rank for i in waiting if items[i].call.rank), default=0)
         for index in waiting:
@@ -228,11 +249,11 @@ class Search:
             after = step(state, item.call)
             if item.optional:
                 if index == first:
-                    found.append((*_normal(first, mask | bit), state, used))
+                    successors.append((*_normal(first, mask | bit), state, used))
                 if after == state:
                     continue
             if after is not REFUSED:
-                found.append((*_normal(first, mask | bit), after, used))
+                successors.append((*_normal(first, mask | bit), after, used))
         returned = items[first].returned
         for number, group in enumerate(self.open):
             count = used[number]
@@ -240,11 +261,11 @@ class Search:
                 self._budget.steps -= 1
                 after = step(state, group.call)
                 if after is not REFUSED and after != state:
-                    found.append((first, mask, after, (*used[:number], count + 1, *used[number + 1 :])))
-        return found
+                    successors.append((first, mask, after, (*used[:number], count + 1, *used[number + 1 :])))
+        return successors
 
 
 def _normal(first: int, mask: int) -> tuple[int, int]:
-    """Move ``first`` behind the placed operations that stand there."""
+    """Advance ``first`` past the operations that ``mask`` marks as placed, and return the new (first, mask)."""
     ones = (~mask & (mask + 1)).bit_length() - 1
     return first + ones, mask >> ones

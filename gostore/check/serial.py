@@ -1,14 +1,16 @@
-"""Is there a serial order of transactions over registers that explains every read?
+"""The serializability checker for transactions over registers, whose version order is unknown.
 
-Four steps, each for what the one before leaves open:
+It looks for a serial order that explains every read. Each of four stages runs only if the earlier ones are
+inconclusive:
 
-1. *Known order* (``gostore.check.registers``): a cycle is an anomaly with a name.
-2. *Replay* (``gostore.check.replay``): transactions are executed one after the other. If all can be executed, that is
-   a serial order.
-3. *Forced order* (``gostore.check.forced``): what holds in every serial order. A cycle proves that there is none.
-4. *Search* among the orders that are left, within a number of steps.
+1. *Known dependencies* (:mod:`gostore.check.registers`): a cycle among them is a named anomaly.
+2. *Greedy execution* (:mod:`gostore.check.replay`): the transactions are executed one after the other. If all can be
+   executed, that is a serial order.
+3. *Constraint inference* (:mod:`gostore.check.forced`): the constraints that every serial order must satisfy are
+   derived. A cycle proves that there is no serial order.
+4. *Exhaustive search* of the remaining orders, within a budget of steps.
 
-Where a value was read that several transactions wrote, the search is that of ``gostore.check.search``.
+If a value that was read has several possible writers, :mod:`gostore.check.search` is used instead of stages 2 to 4.
 """
 
 from __future__ import annotations
@@ -29,49 +31,56 @@ from gostore.check.search import STEPS_MAX
 from gostore.check.serializability import Anomaly, Serializability, Serializable, cycles
 
 FORCED_MAX: Final = 12_000
-"""Transactions whose forced order is computed: it takes the square of their number in bits, twice."""
+"""The most transactions for which ordering constraints are inferred. For n transactions that takes 2 * n * n bits."""
 
 NO_ORDER: Final = "no serial order"
 
 
 class _OutOfStepsError(Exception):
-    """The search has used its steps."""
+    """The check has exhausted its budget, so its verdict is "unknown"."""
 
 
 def check_registers(
     history: History, *, strict: bool = False, steps_max: int = STEPS_MAX, initial: Any = FROM_HISTORY
 ) -> Serializability:
-    """Judge transactions over registers. ``initial``: what every register holds at first.
+    """Check whether transactions over registers are serializable, or strictly serializable with ``strict``.
 
-    Raises :class:`gostore.core.errors.BadRequest` for operations that are no such transactions.
+    ``initial`` is the initial value of every register; by default it is inferred from the history. Raises
+    :class:`gostore.core.errors.BadRequest` for an operation that is not such a transaction.
     """
     model = Registers()
     for operation in history:
         model.call(operation)
     txns = [txn_of(operation) for operation in history]
     tried = _first_values(txns) if initial is FROM_HISTORY else [None if initial is MODELS_OWN else initial]
-    found = []
+    results = []
     for first in tried:
         result = _Judge(history, txns, first, strict, steps_max // len(tried)).judge()
-        found.append(replace(result, initial=MODELS_OWN if first is None else first))
+        results.append(replace(result, initial=MODELS_OWN if first is None else first))
         if result.fine:
-            return found[-1]
-    return next((one for one in found if one.verdict is Serializable.UNKNOWN), found[0])
+            return results[-1]
+    return next((candidate for candidate in results if candidate.verdict is Serializable.UNKNOWN), results[0])
 
 
 def _first_values(txns: Sequence[Txn]) -> list[Any]:
-    """The first values that the reads allow: the empty one that was read and never written, or several to try."""
-    written = {place for txn in txns for place in (*txn.writes.items(), *txn.passing)}
-    read = {place for txn in txns for place in txn.reads.items()}
-    seen = {freeze(value): value for value in EMPTY if any(found == freeze(value) for _, found in read)}
-    for frozen, value in seen.items():
-        if any(place not in written for place in read if place[1] == frozen):
+    """Return the candidates for the registers' initial value.
+
+    An empty value that was read but never written is the only candidate. Otherwise the candidates are None and every
+    empty value that was read.
+    """
+    written = {access for txn in txns for access in (*txn.writes.items(), *txn.passing)}
+    read = {access for txn in txns for access in txn.reads.items()}
+    empty_values = {
+        freeze(value): value for value in EMPTY if any(read_value == freeze(value) for _, read_value in read)
+    }
+    for frozen, value in empty_values.items():
+        if any(access not in written for access in read if access[1] == frozen):
             return [value]
-    return [None, *(value for value in seen.values() if value is not None)]
+    return [None, *(value for value in empty_values.values() if value is not None)]
 
 
 class _Judge:
-    """Judges one history with one first value."""
+    """Runs the stages of the serializability check on one history, for one assumed initial value."""
 
     def __init__(self, history: History, txns: Sequence[Txn], first: Any, strict: bool, steps: int) -> None:
         self._history = history
@@ -79,79 +88,89 @@ class _Judge:
         self._first = first
         self._strict = strict
         self._steps = steps
-        self._found = sources(txns, freeze(first))
+        self._reads_from = sources(txns, freeze(first))
 
     def judge(self) -> Serializability:
-        found = self._found
-        graph = known_order(found, strict=False)
+        reads_from = self._reads_from
+        graph = known_order(reads_from, strict=False)
         anomalies = [Anomaly(name, (), text) for name, text in graph.anomalies] + cycles(graph, (), self._steps)
         if self._strict and not anomalies:
-            graph = known_order(found, strict=True)
+            graph = known_order(reads_from, strict=True)
             anomalies = cycles(graph, ("rt",), self._steps)
         doubts: tuple[str, ...] = ()
         verdict = Serializable.NOT if anomalies else Serializable.SERIALIZABLE
-        if not anomalies and not (found.exact and self._replays()):
+        if not anomalies and not (reads_from.exact and self._replays()):
             try:
-                anomalies = self._search() if found.exact else self._search_values()
+                anomalies = self._search() if reads_from.exact else self._search_values()
                 verdict = Serializable.NOT if anomalies else Serializable.SERIALIZABLE
             except _OutOfStepsError as error:
                 verdict, doubts = Serializable.UNKNOWN, (str(error),)
         return Serializability(verdict, self._count, graph.edges, tuple(anomalies), doubts)
 
     def _replays(self) -> bool:
-        """Whether there is an order that respects time, or (if not strict) any other that is as easy to find."""
-        found = self._found
-        return self._replay(by_time(found)) or (not self._strict and self._replay(sources_first(found)))
+        """Return whether greedy execution finds a serial order: in real-time order or, unless strict, ignoring time."""
+        reads_from = self._reads_from
+        return self._replay(by_time(reads_from)) or (not self._strict and self._replay(sources_first(reads_from)))
 
     def _replay(self, after: Order) -> bool:
-        """Whether a replay succeeds within a third of the steps that are left."""
+        """Return whether greedy execution under the constraints ``after`` succeeds on a third of the steps left."""
         left = self._steps
         self._steps //= 3
-        given = self._steps
+        allowance = self._steps
         try:
-            return Replay(self._found, after, self._spend).run()
+            return Replay(self._reads_from, after, self._spend).run()
         except _OutOfStepsError:
             return False
         finally:
-            self._steps = left - given + max(self._steps, 0)
+            self._steps = left - allowance + max(self._steps, 0)
 
     def _spend(self, steps: int) -> None:
         self._steps -= steps
         if self._steps < 0:
-            raise _OutOfStepsError("no answer within the budget of steps; a larger one may give one")
+            raise _OutOfStepsError("the check found no answer within its step budget; try a larger one")
 
     def _search(self) -> list[Anomaly]:
-        """What proves that there is no serial order; nothing if there is one."""
-        found = self._found
-        if len(found.txns) > FORCED_MAX:
-            raise _OutOfStepsError(f"more than {FORCED_MAX:,} transactions have no simple order; check a shorter run")
+        """Infer constraints and search exhaustively. Return the anomaly that rules out a serial order, or an empty
+        list.
+        """
+        reads_from = self._reads_from
+        if len(reads_from.txns) > FORCED_MAX:
+            raise _OutOfStepsError(
+                f"greedy execution found no serial order, and a full search is limited to {FORCED_MAX:,} transactions; "
+                "check a shorter run"
+            )
         for strict in (False, True) if self._strict else (False,):
             name = f"{NO_ORDER}-realtime" if strict else NO_ORDER
-            forced = Forced(found, strict=strict, spend=self._spend)
+            forced = Forced(reads_from, strict=strict, spend=self._spend)
             if forced.cycle:
-                names = [txn.name for txn in found.txns]
+                names = [txn.name for txn in reads_from.txns]
                 lines = [f"{names[e.source]} is before {names[e.target]}: {e.why}" for e in forced.cycle]
                 return [Anomaly(name, tuple(names[e.source] for e in forced.cycle), "\n".join(lines))]
-            if not self._replay(forced.after) and not search(found, forced.after, self._spend):
-                return [Anomaly(name, (), f"none of the orders of {len(found.txns)} transactions explains every read")]
+            if not self._replay(forced.after) and not search(reads_from, forced.after, self._spend):
+                return [
+                    Anomaly(name, (), f"none of the orders of {len(reads_from.txns)} transactions explains every read")
+                ]
         return []
 
     def _search_values(self) -> list[Anomaly]:
-        """The same where reads do not name the write that they saw."""
+        """Search for a serial order with the linearizability checker, for reads that do not identify their writer.
+
+        Return the anomaly, or an empty list if there is a serial order.
+        """
         registers = Registers().starting(self._first)
-        steps = self._steps // (2 + len(self._found.writers) // 10)
+        steps = self._steps // (2 + len(self._reads_from.writers) // 10)
         operations = list(self._history)
         result = check_linearizable(operations, registers, steps_max=steps)
         if not result.fine and not self._strict:
-            result = check_linearizable(_at_once(operations), registers, steps_max=steps)
+            result = check_linearizable(_all_concurrent(operations), registers, steps_max=steps)
         if result.verdict is Verdict.UNKNOWN:
             self._spend(self._steps + 1)
         name = f"{NO_ORDER}-realtime" if self._strict else NO_ORDER
         return [] if result.fine else [Anomaly(name, (), result.text())]
 
 
-def _at_once(operations: Sequence[Operation]) -> list[Operation]:
-    """The operations without the order of time."""
+def _all_concurrent(operations: Sequence[Operation]) -> list[Operation]:
+    """Return copies of the operations that are all concurrent, which removes the real-time constraints."""
     last = max((operation.invoked for operation in operations), default=0) + 1
     return [
         replace(operation, invoked=number, returned=last + number if operation.outcome is Outcome.OK else None)

@@ -1,24 +1,23 @@
-"""Serializability of transactions, by cycles of dependencies.
+"""The serializability checker for transactions with versions, which looks for cycles of dependencies.
 
-A history is serializable when its direct serialization graph (``gostore.check.dependencies``) has no cycle; what kind
-of cycle it has says which isolation level is broken (Adya, Liskov & O'Neil 2000; Kingsbury & Alvaro, "Elle", VLDB
+A history is serializable if its direct serialization graph (:mod:`gostore.check.dependencies`) has no cycle. The type
+of an anomaly shows which isolation level is violated (Adya, Liskov & O'Neil 2000; Kingsbury & Alvaro, "Elle", VLDB
 2020):
 
 ========  ===========================================================  ==========================================
-G0        a cycle of writes only (dirty write)                         not even read uncommitted (PL-1)
-G1a       a committed transaction read what was aborted                not read committed (PL-2)
+G0        a cycle of write dependencies only (dirty write)             not even read uncommitted (PL-1)
+G1a       a committed transaction read an aborted write                not read committed (PL-2)
 G1b       ... read a version that its writer itself replaced           not read committed (PL-2)
-G1c       a cycle of writes and reads of them (circular information)   not read committed (PL-2)
+G1c       a cycle of ww and wr edges (circular information flow)       not read committed (PL-2)
 G-single  a cycle with exactly one anti-dependency (lost update,       not consistent view (PL-2+)
           read skew)
 G2        a cycle with two or more anti-dependencies (write skew)      not repeatable read (PL-2.99); if one of them
                                                                        is a phantom: not serializable (PL-3)
 ========  ===========================================================  ==========================================
 
-Snapshot isolation also excludes a G2 in which no two anti-dependencies follow each other (Cerone & Gotsman, PODC 2016).
+Snapshot isolation also forbids a G2 cycle in which no two anti-dependencies are adjacent (Cerone & Gotsman, PODC 2016).
 
-A cycle that needs the order of real time has ``-realtime`` behind its name: the history is then not *strictly*
-serializable.
+The name of a cycle that includes a real-time edge ends in ``-realtime``. Such a history is not *strictly* serializable.
 """
 
 from __future__ import annotations
@@ -38,13 +37,13 @@ from gostore.check.search import STEPS_MAX, Budget
 from gostore.check.transactions import Transaction, transactions_of
 
 TRIES_MAX: Final = 500
-"""Edges of one component from which a cycle of one kind is sought. More: shorter cycles in a badly broken history."""
+"""The most edges per component and cycle type from which a cycle search starts. More tries can find shorter cycles."""
 
 EDGES_EACH: Final = 4
-"""Steps that a try costs for each transaction of the component: about its edges."""
+"""The steps that one cycle search is charged per transaction of the component: roughly its number of edges."""
 
 SHOWN_MAX: Final = 10
-"""Anomalies and doubts in a text."""
+"""The most anomalies, and the most reasons for an unknown verdict, that the text of a result lists."""
 
 BREAKS: Final[dict[str, str]] = {
     "duplicate version": "versions are unique",
@@ -60,13 +59,17 @@ BREAKS: Final[dict[str, str]] = {
     "G2": "repeatable read (PL-2.99)",
     "no serial order": "serializability (PL-3)",
 }
-"""Anomaly -> the weakest promise that it breaks."""
+"""Maps each anomaly to the weakest guarantee or isolation level that it violates."""
 
 ALL_KINDS: Final = ("ww", "wr", "rw")
 
 
 class _Sought(NamedTuple):
-    """A kind of cycle: one edge ``begins`` it, the way back is made of ``kinds``, with one of ``again`` on it."""
+    """A type of cycle to search for.
+
+    The cycle starts with an edge of kind ``begins``. The path back consists of edges of ``kinds``, and includes at
+    least one of kind ``again`` if that is given.
+    """
 
     kinds: tuple[str, ...]
     begins: str
@@ -74,7 +77,7 @@ class _Sought(NamedTuple):
 
     @property
     def closed(self) -> bool:
-        """Whether the first edge is of the kinds of the others."""
+        """Whether the kind of the cycle's first edge is also allowed on the path back."""
         return self.begins in self.kinds
 
 
@@ -87,6 +90,8 @@ _SOUGHT: Final = (
 
 
 class Serializable(StrEnum):
+    """The verdict of a serializability check: serializable, not serializable, or unknown."""
+
     SERIALIZABLE = "serializable"
     NOT = "not"
     UNKNOWN = "unknown"
@@ -94,28 +99,35 @@ class Serializable(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:
-    """``transactions`` in the order of the cycle; ``text`` says every step in words."""
+    """A violation of transaction isolation, such as G1a or G2.
+
+    ``transactions`` lists the transactions of its cycle in order, if it has one. ``text`` explains each dependency.
+    """
 
     name: str
     transactions: tuple[str, ...]
     text: str
     apart: bool = False
-    """No two of its anti-dependencies follow each other (Elle's G-nonadjacent): snapshot isolation forbids it."""
+    """Whether no two of its anti-dependencies are adjacent (Elle's G-nonadjacent). Snapshot isolation forbids that."""
     phantom: bool = False
-    """One of its anti-dependencies is a version that appeared in a range."""
+    """Whether one of its anti-dependencies is a phantom: a version that appeared in a range that had been read."""
 
     @property
     def breaks(self) -> str:
-        """The weakest promise that does not hold."""
-        promise = BREAKS[self.name.removesuffix("-realtime")]
+        """The weakest guarantee or isolation level that this anomaly violates."""
+        guarantee = BREAKS[self.name.removesuffix("-realtime")]
         if self.name.startswith("G2"):
-            promise = "snapshot isolation" if self.apart else "serializability (PL-3)" if self.phantom else promise
-        return f"strict {promise}" if self.name.endswith("-realtime") else promise
+            guarantee = "snapshot isolation" if self.apart else "serializability (PL-3)" if self.phantom else guarantee
+        return f"strict {guarantee}" if self.name.endswith("-realtime") else guarantee
 
 
 @dataclass(frozen=True, slots=True)
 class Serializability:
-    """The judgement. ``doubts``: what could not be known, so that no anomaly means "unknown" and not "fine"."""
+    """The result of a serializability check, with the anomalies that it found.
+
+    ``doubts`` lists the reasons why the check is incomplete. If there are any, and no anomaly, the verdict is
+    "unknown".
+    """
 
     verdict: Serializable
     transactions: int
@@ -123,23 +135,23 @@ class Serializability:
     anomalies: tuple[Anomaly, ...]
     doubts: tuple[str, ...]
     initial: Any = MODELS_OWN
-    """What every register holds at first, if that is not nothing."""
+    """The initial value of every register, or :data:`MODELS_OWN` if registers start as None."""
 
     @property
     def fine(self) -> bool:
         return self.verdict is Serializable.SERIALIZABLE
 
     def figures(self) -> dict[str, Any]:
-        """For reports: how much there was, and which anomalies."""
+        """Return statistics for reports: the number of dependencies, the anomalies' names and the initial value."""
         anomalies = list(dict.fromkeys(anomaly.name for anomaly in self.anomalies))
         first = None if self.initial is MODELS_OWN else self.initial
         return {"dependencies": self.edges, "anomalies": anomalies, "initial": first}
 
     def text(self) -> str:
-        """The verdict, every anomaly with its cycle in words, and what could not be known."""
-        says = {Serializable.NOT: "not serializable"}.get(self.verdict, self.verdict.value)
+        """Return the verdict as text, with the anomalies and their cycles, and the reasons for an unknown result."""
+        label = {Serializable.NOT: "not serializable"}.get(self.verdict, self.verdict.value)
         first = "" if self.initial is MODELS_OWN else f" (registers, at first {show_value(self.initial)})"
-        lines = [f"{says}: {self.transactions} transactions, {self.edges} dependencies{first}"]
+        lines = [f"{label}: {self.transactions} transactions, {self.edges} dependencies{first}"]
         for anomaly in self.anomalies[:SHOWN_MAX]:
             lines.append(f"{anomaly.name}, so this is not {anomaly.breaks}:")
             lines += [f"  {line}" for line in anomaly.text.splitlines()]
@@ -154,71 +166,73 @@ class Serializability:
 def check_serializable(
     history: History | Iterable[Transaction], *, strict: bool = False, steps_max: int = STEPS_MAX
 ) -> Serializability:
-    """Judge transactions. ``strict``: the order must also respect that of real time.
+    """Check whether transactions are serializable. With ``strict``, the serial order must also respect real time.
 
-    ``steps_max`` bounds the search for short cycles, not that for any.
+    ``steps_max`` only bounds the search for short cycles; if a cycle exists, one is always found.
 
-    Raises :class:`gostore.core.errors.BadRequest` for a history whose operations are no transactions.
+    Raises :class:`gostore.core.errors.BadRequest` for a history whose operations are not transactions.
     """
     transactions = transactions_of(history) if isinstance(history, History) else list(history)
-    found = dependencies(transactions, strict=strict)
-    anomalies = [Anomaly(name, (), text) for name, text in found.anomalies]
-    anomalies += cycles(found, (), steps_max)
+    graph = dependencies(transactions, strict=strict)
+    anomalies = [Anomaly(name, (), text) for name, text in graph.anomalies]
+    anomalies += cycles(graph, (), steps_max)
     if strict:
-        anomalies += (a for a in cycles(found, ("rt",), steps_max) if a.name.endswith("-realtime"))
-    verdict = Serializable.NOT if anomalies else Serializable.UNKNOWN if found.doubts else Serializable.SERIALIZABLE
-    return Serializability(verdict, len(transactions), found.edges, tuple(anomalies), tuple(found.doubts))
+        anomalies += (a for a in cycles(graph, ("rt",), steps_max) if a.name.endswith("-realtime"))
+    verdict = Serializable.NOT if anomalies else Serializable.UNKNOWN if graph.doubts else Serializable.SERIALIZABLE
+    return Serializability(verdict, len(transactions), graph.edges, tuple(anomalies), tuple(graph.doubts))
 
 
 def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STEPS_MAX) -> list[Anomaly]:
-    """For each component and each anomaly the shortest cycle, if there is one. ``more``: further kinds, all needed.
+    """Return the shortest cycle found for each type of anomaly in each strongly connected component of the graph.
 
-    ``steps_max`` bounds the search for short cycles; any cycle is found without it.
+    ``more`` names additional kinds of edges, which the cycles should include (real-time edges). ``steps_max`` only
+    bounds the search for short cycles; if a cycle exists, one is always found.
     """
-    all_found: list[list[Edge]] = []
+    all_cycles: list[list[Edge]] = []
     for sought in _SOUGHT:
         budget = Budget(steps_max // len(_SOUGHT))
         for inside in components(found.graph, (*sought.kinds, *more) if sought.closed else (*ALL_KINDS, *more)):
-            all_found += filter(None, [_shortest(found, inside, sought, more, budget)])
-    explained = frozenset(edge.source for cycle in all_found for edge in cycle)
+            all_cycles += filter(None, [_shortest(found, inside, sought, more, budget)])
+    explained = frozenset(edge.source for cycle in all_cycles for edge in cycle)
     for inside in components(found.graph, (*ALL_KINDS, *more)):
         if explained.isdisjoint(inside):
-            # It has more edges than were tried, or (with ``more``) only cycles without: any cycle is a proof.
+            # The component has more edges than were tried, or only cycles without an edge in ``more``. Any cycle proves
+            # a violation.
             first = next(edge for kind in ALL_KINDS for edge in edges_of(found.graph, inside, kind))
             back = shortest_path(found.graph, inside, first.target, first.source, (*ALL_KINDS, *more))
-            all_found.append([first, *(back or ())])
-    return [_anomaly(found, cycle) for cycle in all_found]
+            all_cycles.append([first, *(back or ())])
+    return [_anomaly(found, cycle) for cycle in all_cycles]
 
 
 def _shortest(
-    found: Dependencies, inside: frozenset[int], sought: _Sought, more: tuple[str, ...], budget: Budget
+    graph: Dependencies, inside: frozenset[int], sought: _Sought, more: tuple[str, ...], budget: Budget
 ) -> list[Edge] | None:
-    """The shortest cycle of a component that begins with one edge of ``sought.begins``."""
+    """Return the shortest cycle of the type ``sought`` in a component that the budget allows to find, or None."""
     best: list[Edge] | None = None
     needed = sought.again or (more[0] if more else None)
-    for tries, edge in enumerate(edges_of(found.graph, inside, sought.begins)):
+    for tries, edge in enumerate(edges_of(graph.graph, inside, sought.begins)):
         if tries == TRIES_MAX or budget.steps < 0 or (best is not None and len(best) == 2):
             break
         budget.steps -= EDGES_EACH * len(inside)
-        back = shortest_path(found.graph, inside, edge.target, edge.source, (*sought.kinds, *more), needed)
+        back = shortest_path(graph.graph, inside, edge.target, edge.source, (*sought.kinds, *more), needed)
         if back is None or len(frozenset(e.source for e in back)) < len(back):
-            continue  # a way that passes a node twice is two cycles, each of another kind
+            continue  # a path that visits a node twice forms two cycles of other types
         cycle = [edge, *back]
         if (not more or any(e.kind in more for e in cycle)) and (best is None or len(cycle) < len(best)):
             best = cycle
     return best
 
 
-def _anomaly(found: Dependencies, cycle: list[Edge]) -> Anomaly:
+def _anomaly(graph: Dependencies, cycle: list[Edge]) -> Anomaly:
     kinds = [edge.kind for edge in cycle]
     name = ("G1c" if "wr" in kinds else "G0", "G-single", "G2")[min(kinds.count("rw"), 2)]
     if "rt" in kinds:
         name += "-realtime"
-    lines = [_words(found.names, edge) for edge in cycle]
+    lines = [_words(graph.names, edge) for edge in cycle]
     apart = kinds.count("rw") > 1 and not any(a == b == "rw" for a, b in pairwise([*kinds, kinds[0]]))
     return Anomaly(
         name,
-        tuple(found.names[edge.source] for edge in cycle),
+        tuple(graph.names[edge.source] for edge in cycle),
         "\n".join(lines),
         apart,
         any(edge.phantom for edge in cycle),

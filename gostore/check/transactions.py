@@ -1,16 +1,17 @@
-"""Transactions as a checker sees them: which versions they read, which they wrote.
+"""The checker's representation of transactions: the versions that each one read and wrote.
 
-In a history (model ``transactions``) each operation is one transaction. Its result, also after a failure or with an
-unknown outcome, may hold::
+In a history with the model ``transactions``, each operation is one transaction. Whatever its outcome, its result may
+contain these fields::
 
-    {"reads": [["x", 3], ["y", 0]],      what it read: key, version; 0: there was nothing
-     "writes": [["x", 7]],               what it wrote: key, version; null: it never learnt the version
-     "deletes": ["z"],                   which of the keys it wrote it wrote by deleting them
-     "ranges": [["a", "c"], ["d", null]],  ranges of keys (end excluded) in which it saw what ``reads`` names, no more
-     "later": ["w"],                     keys it wrote after every version that is named anywhere
-     "faults": [["internal", "..."]]}    anomalies that were found in its own result: name, text
+    {"reads": [["x", 3], ["y", 0]],      its reads as key, version; 0 means that the key was absent
+     "writes": [["x", 7]],               its writes as key, version; null means that it never learnt the version
+     "deletes": ["z"],                   the written keys that were deletions
+     "ranges": [["a", "c"], ["d", null]],  key ranges (end excluded) in which it saw only the keys in ``reads``
+     "later": ["w"],                     keys that it wrote after every version that appears in the history
+     "faults": [["internal", "..."]]}    anomalies within its own result, as name, description
 
-Versions of a key are integers above 0 that grow in the order in which they were installed, as the log index does in db.
+The versions of a key are positive integers that increase in the order of installation, like the log index in GoStore's
+database.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _FIELDS: Final = frozenset({"reads", "writes", "deletes", "ranges", "later", "fa
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """A key and its version; None: unknown (of a write)."""
+    """A read or write of one version of a key. The version of a write is None if it is unknown."""
 
     key: str
     version: int | None
@@ -36,7 +37,10 @@ class Access:
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """One attempt. ``invoked`` and ``returned`` are positions, used for strict serializability only."""
+    """One attempt of a transaction, with the versions that it read and wrote, and its outcome.
+
+    ``invoked`` and ``returned`` are positions in the history, which define the real-time order.
+    """
 
     name: str
     reads: tuple[Access, ...] = ()
@@ -51,12 +55,12 @@ class Transaction:
 
 
 def transactions_of(operations: Iterable[Operation]) -> list[Transaction]:
-    """Raises :class:`BadRequest` that names the operation and what was expected."""
+    """Convert operations to transactions. Raises a :class:`BadRequest` that names the first malformed one."""
     return [transaction_of(operation) for operation in operations]
 
 
 def transaction_of(operation: Operation) -> Transaction:
-    """One of them."""
+    """Convert one operation to a :class:`Transaction`. Raises :class:`BadRequest` if its result is malformed."""
     name = f"T{operation.id}"
     result = operation.result if operation.result is not None else {}
     unknown = sorted(set(result) - _FIELDS) if isinstance(result, dict) else [result]

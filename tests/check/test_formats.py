@@ -109,7 +109,7 @@ GET = '{:process 0, :type :invoke, :f :get, :key "1", :value nil}\n'
         (READ + "WARN disk is full\n", 2, "INFO jepsen.util"),
         (READ + "INFO jepsen.util - 0 :invoke :write 3\n", 2, "the return of process 0's read"),
         (READ + "INFO jepsen.util - 0 :ok :write 3\n", 2, "process 0 invoked (read)"),
-        (READ + "\nINFO jepsen.util - 7 :ok :read 3\n", 3, "process 7 invoked (nothing)"),
+        (READ + "\nINFO jepsen.util - 7 :ok :read 3\n", 3, "an invocation by process 7 before this return"),
         ("INFO jepsen.util - 0 :invoke :cas nil\n", 1, "VALUE"),
         ("INFO jepsen.util - 0 :invoke :write 3\nINFO jepsen.util - 0 :ok :write 4\n", 2, "invocation, 3"),
         (GET + "{:process 0, :type :ok, :f :get, :key 1, :value nil}\n", 2, ':key "K"'),

@@ -27,7 +27,7 @@ def test_order_is_that_of_the_calls() -> None:
     assert (first.invoked_s, first.returned_s, second.returned_s) == (0.5, 1.0, None)
     assert second.outcome is Outcome.INFO, "what never returned is unknown"
     assert not second.finished
-    with pytest.raises(BadRequest, match="returned before"):
+    with pytest.raises(BadRequest, match="already returned"):
         history.info(first)
 
 

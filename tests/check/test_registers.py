@@ -130,7 +130,7 @@ def test_out_of_steps_is_unknown() -> None:
     made = recorded(200, 2, 20, seed=3)
     result = check_registers(made, steps_max=100)
     assert result.verdict.value == "unknown"
-    assert "budget of steps" in result.text()
+    assert "step budget" in result.text()
 
 
 # every order of small histories
