@@ -1,4 +1,7 @@
-"""Fault injection: the faults, and the nemesis, which draws schedules of faults from a seed."""
+"""Fault injection: the faults of a cluster, and the nemesis, which generates fault schedules from a seed.
+
+:mod:`gostore.faults.vocabulary` defines ``cluster.faults``, and :mod:`gostore.faults.nemesis` the nemesis.
+"""
 
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.faults.generators import PROFILES, draw

@@ -1,13 +1,13 @@
-"""The faults that can be injected, with the same names for real and simulated clusters.
+"""The fault injector: the faults that can be injected, with the same names for real and simulated clusters.
 
 Network faults act on links, which are ordered pairs of nodes. Several faults may affect the same link. This module
-keeps the list of active faults and computes their combined effect on each link. A world implements a few primitives
-(the methods that start with an underscore) and raises :class:`NotSupported` for faults that it cannot inject. Every
-fault is an event of the kind ``fault``, published before it takes effect.
+keeps the list of active faults and computes their combined effect on each link. Each backend (real or simulated)
+implements a few primitives, the methods that start with an underscore. A fault whose primitive is missing raises
+:class:`NotSupported`. Every fault is published as an event of the kind ``fault``, before other nodes can notice it.
 
-Asymmetric partitions and stalled disks are frequent causes of failures in real clusters, so they have functions of
-their own (Alfatafta et al., "Toward a generic fault tolerance technique for partial network partitioning", OSDI 2020;
-Ganesan et al., "Redundancy does not imply fault tolerance", FAST 2017).
+Asymmetric partitions and stalled disks are frequent causes of failures in real clusters, so they are supported directly
+(Alfatafta et al., "Toward a generic fault tolerance technique for partial network partitioning", OSDI 2020; Ganesan et
+al., "Redundancy does not imply fault tolerance", FAST 2017).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from gostore.core.link_fault import NO_FAULT, LinkFault, both, check_probability
 from gostore.core.twins import Runner, SyncTwins, sync_twin
 
 FAULTS_MAX: Final = 1_000
-"""Network faults in force at a time."""
+"""The most network faults that can be active at the same time."""
 
 CHANCES: Final = {
     "loss": "are lost",
@@ -33,7 +33,7 @@ CHANCES: Final = {
     "reorder": "overtake others",
     "alter": "arrive altered",
 }
-"""Faults that strike a message with some probability, and what happens to the messages."""
+"""The faults that affect each message with some probability, each with the label that views show for its effect."""
 
 NETWORK_FAULTS: Final = ("partition", "isolate", "delay", *CHANCES)
 
@@ -42,25 +42,27 @@ WORDS: Final = (
     "kill", "restart", "pause", "resume",
     "power_cut", "skew", "slow_disk", "busy", "full_disk", "corrupt", "lose_disk", "copy_disks",
 )  # fmt: skip
-"""The whole vocabulary; each is a method of :class:`Faults`."""
+"""The names of all faults. Each is a method of :class:`Faults`."""
 
 _NOTICED: Final = ("kill", "restart", "pause", "resume", "power_cut", "lose_disk")
-"""Faults of a node that others notice at once."""
+"""The node faults that other nodes notice immediately. Their event is therefore published before they are injected."""
 
 Link = tuple[str, str]
-"""(from, to)."""
+"""A directed network link, as the node names (source, target)."""
 
 
 class Named(Protocol):
+    """The interface of any object with a ``name``, such as a node handle."""
+
     @property
     def name(self) -> str: ...
 
 
 NodeLike = str | Named
-"""A node by its name or its handle."""
+"""A node, given by its name or its handle."""
 
 NodesLike = Iterable[NodeLike] | NodeLike | None
-"""One node, several, or None for all."""
+"""One node, several nodes, or None for all nodes."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -76,13 +78,16 @@ class Fault:
 
 
 class UnknownFault(BadRequest, AttributeError):
-    """There is no such fault. Also an ``AttributeError``, so that ``hasattr`` and completion work as usual."""
+    """The error for a misspelled or unknown fault name on ``cluster.faults``.
+
+    It is also an ``AttributeError``, so that ``hasattr`` and completion work as usual.
+    """
 
     code = "unknown_fault"
 
 
 def unknown_fault(word: str) -> UnknownFault:
-    """The error for an unknown fault. It suggests the most similar name, or lists all."""
+    """Return the error for an unknown fault name. It lists all faults, and suggests a similar name if there is one."""
     meant = get_close_matches(word, WORDS, 1)
     hint = f"did you mean {meant[0]}? " if meant else ""
     return UnknownFault(f"there is no fault {word!r}; {hint}there are {', '.join(WORDS)}")
@@ -97,7 +102,7 @@ class Faults(SyncTwins, ABC):
     """
 
     plain_messages = False
-    """Whether the nodes run a protocol, whose messages are plain values. Those of the store are encrypted."""
+    """Whether the nodes run a user's protocol, whose messages can be altered. The store's messages are encrypted."""
 
     def __init__(
         self, runner: Runner, names: Callable[[], Sequence[str]], publish: Callable[[str, Mapping[str, Any]], None]
@@ -108,13 +113,13 @@ class Faults(SyncTwins, ABC):
         self._active: list[Fault] = []
 
     def __getattr__(self, word: str) -> Any:
-        # Only for what is no attribute. Names with an underscore in front are asked for by machinery (copy, IPython).
+        # This runs only for missing attributes. Tools such as copy and IPython probe for names that start with "_".
         if word.startswith("_"):
             raise AttributeError(f"{type(self).__name__!r} object has no attribute {word!r}")
         raise self._explain(unknown_fault(word.removesuffix("_sync")))
 
     def _explain(self, error: UnknownFault) -> UnknownFault:
-        """A simulation adds the seed and the time of the run."""
+        """Add context to an error and return it. A simulated cluster overrides this to add the seed and the time."""
         return error
 
     @property
@@ -123,16 +128,16 @@ class Faults(SyncTwins, ABC):
         return tuple(self._active)
 
     def links(self) -> dict[Link, LinkFault]:
-        """The combined effect of all faults on each link. Healthy links are omitted."""
+        """Return the combined effect of all active faults on each link. Healthy links are omitted."""
         return self._effects(dict.fromkeys(link for fault in self._active for link in fault.links))
 
     # the network
 
     async def partition(self, *groups: Iterable[NodeLike] | NodeLike, one_way: bool = False) -> Fault:
-        """Cut the network into groups: ``partition(["n1", "n2"], ["n3", "n4", "n5"])``.
+        """Partition the network into groups: ``partition(["n1", "n2"], ["n3", "n4", "n5"])``.
 
-        If only one group is given, all other nodes form the second one. ``one_way``: only messages from the first group
-        to the others are lost; the other direction works. Nodes that are in no group keep all their links.
+        If only one group is given, all other nodes form the second one. With ``one_way``, only messages from the first
+        group to the others are lost, and the opposite direction works. Nodes that are in no group keep all their links.
         """
         named = [self._group(group) for group in groups]
         if not named:
@@ -155,9 +160,9 @@ class Faults(SyncTwins, ABC):
     partition_sync = sync_twin(partition)
 
     async def isolate(self, node: NodeLike, *, direction: str = "both") -> Fault:
-        """Cut one node off from all others.
+        """Disconnect one node from all others.
 
-        ``direction``: ``"out"`` (its messages are lost), ``"in"`` (it receives nothing) or ``"both"``.
+        ``direction`` is ``"out"`` (the node's messages are lost), ``"in"`` (it receives nothing) or ``"both"``.
         """
         name = self._node(node)
         if direction not in ("out", "in", "both"):
@@ -175,8 +180,8 @@ class Faults(SyncTwins, ABC):
     ) -> Fault:
         """Delay messages by ``delay_s`` seconds plus a random time of up to ``jitter_s`` seconds.
 
-        ``source``, ``target``: only messages from and to these nodes; None means all nodes. If both are None, a round
-        trip is delayed twice.
+        ``source`` and ``target`` restrict the fault to messages from and to these nodes; None means all nodes. If both
+        are None, a round trip is delayed twice.
         """
         effect = LinkFault(delay_s=check_seconds("delay_s", delay_s), jitter_s=check_seconds("jitter_s", jitter_s))
         arguments = {"delay_s": delay_s} | ({"jitter_s": jitter_s} if jitter_s else {})
@@ -185,23 +190,23 @@ class Faults(SyncTwins, ABC):
     delay_sync = sync_twin(delay)
 
     async def loss(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
-        """Lose messages with this probability. ``source`` and ``target`` as in :meth:`delay`."""
+        """Drop each message with this probability. ``source`` and ``target`` work as in :meth:`delay`."""
         effect = LinkFault(drop=check_probability("probability", probability))
         return await self._between("loss", {"probability": probability}, source, target, effect)
 
     loss_sync = sync_twin(loss)
 
     async def duplicate(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
-        """Deliver messages twice with this probability. ``source`` and ``target`` as in :meth:`delay`."""
+        """Deliver each message twice with this probability. ``source`` and ``target`` work as in :meth:`delay`."""
         effect = LinkFault(duplicate=check_probability("probability", probability))
         return await self._between("duplicate", {"probability": probability}, source, target, effect)
 
     duplicate_sync = sync_twin(duplicate)
 
     async def reorder(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
-        """Let messages be overtaken by later ones with this probability.
+        """Hold each message back with this probability, so that later messages can arrive before it.
 
-        ``source`` and ``target`` as in :meth:`delay`.
+        ``source`` and ``target`` work as in :meth:`delay`.
         """
         effect = LinkFault(reorder=check_probability("probability", probability))
         return await self._between("reorder", {"probability": probability}, source, target, effect)
@@ -209,14 +214,17 @@ class Faults(SyncTwins, ABC):
     reorder_sync = sync_twin(reorder)
 
     async def alter(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
-        """Change one number, text, truth value or byte of a message with this probability.
+        """Corrupt each message with this probability, by changing one number, string, boolean or byte in it.
 
-        Only for clusters that run a protocol: the nodes of the store discard what was altered on the way.
-        ``source`` and ``target`` as in :meth:`delay`.
+        Only clusters that run a protocol support this, because the store's nodes discard altered messages. ``source``
+        and ``target`` work as in :meth:`delay`.
         """
         effect = LinkFault(alter=check_probability("probability", probability))
         if not self.plain_messages:
-            raise NotSupported("faults.alter: only a cluster with `protocol` can do that; here, it would be `loss`")
+            raise NotSupported(
+                "faults.alter: only a cluster with `protocol` can do that; the store discards altered messages, "
+                "so use `loss`"
+            )
         return await self._between("alter", {"probability": probability}, source, target, effect)
 
     alter_sync = sync_twin(alter)
@@ -235,13 +243,13 @@ class Faults(SyncTwins, ABC):
     # processes
 
     async def kill(self, node: NodeLike) -> None:
-        """Kill a node (SIGKILL). Data that it had synced to disk are kept."""
+        """Kill a node's process (SIGKILL). Data that it had synced to disk is kept."""
         await self._machine("kill", node, {})
 
     kill_sync = sync_twin(kill)
 
     async def restart(self, node: NodeLike) -> None:
-        """Start a node again with its data; a running one is killed first. Returns when the node answers."""
+        """Restart a node with its data, killing it first if it is running. Return when the node responds."""
         await self._machine("restart", node, {})
 
     restart_sync = sync_twin(restart)
@@ -253,7 +261,7 @@ class Faults(SyncTwins, ABC):
     pause_sync = sync_twin(pause)
 
     async def resume(self, node: NodeLike) -> None:
-        """Resume a paused node, which does not notice that time has passed."""
+        """Resume a paused node (SIGCONT). The node is not told that it was paused."""
         await self._machine("resume", node, {})
 
     resume_sync = sync_twin(resume)
@@ -261,34 +269,34 @@ class Faults(SyncTwins, ABC):
     # machines and disks
 
     async def power_cut(self, node: NodeLike) -> None:
-        """Cut the power of a node: everything that it had not synced to disk is lost."""
+        """Cut the power of a node's machine. Any data that it had not synced to disk may be lost."""
         await self._machine("power_cut", node, {})
 
     power_cut_sync = sync_twin(power_cut)
 
     async def skew(self, node: NodeLike, offset_s: float, drift: float = 0.0) -> None:
-        """Set a node's wall clock ahead by ``offset_s`` seconds.
+        """Set a node's wall clock ahead by ``offset_s`` seconds, or back if that is negative.
 
-        ``drift``: how much faster it runs (0.01: one percent).
+        ``drift`` is the fraction by which the clock runs fast from then on: 0.01 is one percent.
         """
         await self._machine("skew", node, {"offset_s": offset_s, "drift": drift})
 
     skew_sync = sync_twin(skew)
 
     async def slow_disk(self, node: NodeLike, sync_s: float) -> None:
-        """Let every sync of a node's disk take ``sync_s`` seconds; 0 ends the fault."""
+        """Make every sync of a node's disk take ``sync_s`` seconds longer. 0 ends the fault."""
         await self._machine("slow_disk", node, {"sync_s": check_seconds("sync_s", sync_s)})
 
     slow_disk_sync = sync_twin(slow_disk)
 
     async def busy(self, node: NodeLike, wait_s: float) -> None:
-        """Let a node wait for the processor, ``wait_s`` seconds on average, as on a busy machine; 0 ends the fault."""
+        """Make a node wait for the CPU, ``wait_s`` seconds on average, as on a busy machine. 0 ends the fault."""
         await self._machine("busy", node, {"wait_s": check_seconds("wait_s", wait_s)})
 
     busy_sync = sync_twin(busy)
 
     async def full_disk(self, node: NodeLike, free_bytes: int = 0) -> None:
-        """Let a node's disk be full after another ``free_bytes`` bytes; a negative number ends the fault."""
+        """Make a node's disk run out of space after another ``free_bytes`` bytes. A negative number ends the fault."""
         await self._machine("full_disk", node, {"free_bytes": free_bytes})
 
     full_disk_sync = sync_twin(full_disk)
@@ -319,28 +327,28 @@ class Faults(SyncTwins, ABC):
         perform = getattr(self, f"_{kind}", None)
         if perform is None:
             raise NotSupported(f"faults.{kind}: {self._why_not(kind)}")
-        if kind in _NOTICED:  # the event comes first
+        if kind in _NOTICED:  # publish first, so that the fault precedes its effects in the journal
             self._check(kind, name)
             self._publish(kind, {"node": name, **arguments})
             await perform(name, **arguments)
-        else:  # it may be refused
+        else:  # publish afterwards, because the backend may reject the fault
             await perform(name, **arguments)
             self._publish(kind, {"node": name, **arguments})
 
     def _why_not(self, kind: str) -> str:
-        """What to do instead; a world that lacks a word says so here."""
-        return "this world cannot do that"
+        """Return the reason why this backend cannot inject the fault ``kind``. Subclasses may suggest a remedy."""
+        return "this kind of cluster cannot inject that fault"
 
-    # what a world supplies, beside _kill, _skew, ...: a coroutine function for each fault of a node that it can inject
+    # Primitives of a backend. It also defines a coroutine function (_kill, _skew, ...) for each node fault it supports.
 
     @abstractmethod
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
-        """Let these links suffer exactly this from now on (``NO_FAULT``: healthy)."""
+        """Set the combined fault of each of these links from now on. ``NO_FAULT`` makes a link healthy."""
 
     def _check(self, word: str, name: str) -> None:
-        """Raise :class:`BadRequest` when the node is in no state for this word (killed already, say)."""
+        """Raise :class:`BadRequest` if the fault ``word`` does not apply to the node, as when killing a dead node."""
 
-    # shared
+    # helpers
 
     async def _between(
         self, kind: str, arguments: dict[str, Any], source: NodesLike, target: NodesLike, effect: LinkFault
@@ -355,7 +363,7 @@ class Faults(SyncTwins, ABC):
 
     async def _add(self, kind: str, arguments: dict[str, Any], links: list[Link], effect: LinkFault) -> Fault:
         if len(self._active) >= FAULTS_MAX:
-            raise BadRequest(f"{FAULTS_MAX} network faults are in force already; heal some")
+            raise BadRequest(f"{FAULTS_MAX} network faults are already active; heal some first")
         before = self._effects(links)
         fault = Fault(kind, arguments, dict.fromkeys(links, effect))
         self._active.append(fault)
@@ -364,15 +372,15 @@ class Faults(SyncTwins, ABC):
         return fault
 
     def _effects(self, links: Iterable[Link]) -> dict[Link, LinkFault]:
-        """What each of these links suffers from all faults together. The others cost nothing."""
-        found = {}
+        """Return the combined effect of all active faults on each of the given links. Other links are not computed."""
+        combined = {}
         for link in sorted(links):
             effects = [fault.links[link] for fault in self._active if link in fault.links]
-            found[link] = reduce(both, effects) if effects else NO_FAULT
-        return found
+            combined[link] = reduce(both, effects) if effects else NO_FAULT
+        return combined
 
     async def _change(self, before: Mapping[Link, LinkFault]) -> None:
-        """``before``: what the links suffered that a fault has come to, or gone from."""
+        """Update the links whose combined fault differs from ``before``, after a fault was added or healed."""
         changed = {link: effect for link, effect in self._effects(before).items() if effect != before[link]}
         if changed:
             await self._set_links(changed)

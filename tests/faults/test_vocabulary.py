@@ -147,7 +147,7 @@ def test_lives_are_events_and_a_word_that_does_not_fit_is_none(faults: Recorded)
 
 
 def test_a_world_says_what_it_cannot_do(faults: Recorded) -> None:
-    with pytest.raises(NotSupported, match="faults.power_cut: this world cannot do that"):
+    with pytest.raises(NotSupported, match="faults.power_cut: this kind of cluster cannot inject that fault"):
         faults.power_cut_sync("a")
     faults.skew_sync("a", 2.0, drift=0.1)
     assert faults.lives == [("skew 2.0 0.1", "a")]
