@@ -1,4 +1,7 @@
-"""One write-ahead log and one chunk store per node."""
+"""Durable local storage of a node: one write-ahead log and one chunk store.
+
+The log is in :mod:`gostore.storage.wal`, the chunk store in :mod:`gostore.storage.blobs`.
+"""
 
 from __future__ import annotations
 

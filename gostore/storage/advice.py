@@ -1,4 +1,4 @@
-"""What helps a node that its disk has stopped: the last words in its log, for the person who starts it again."""
+"""Recovery advice that a node logs for its operator when a disk failure stops it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ START_EMPTY: Final = (
 
 
 def after_failure(error: Exception) -> str:
-    """The action after an error of the disk."""
+    """Return advice on how to restart a node after the disk error ``error``: free space, or repair the disk."""
     if isinstance(error, OSError) and error.errno in FULL:
         return "free space on its disk, then start it again"
     return f"repair its disk, then start it again; if data were lost, {START_EMPTY}"

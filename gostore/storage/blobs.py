@@ -1,9 +1,9 @@
-"""The chunk store of a node: immutable blobs, named by the SHA-256 of their bytes.
+"""The chunk store of a node: immutable, content-addressed blobs, each named by the SHA-256 of its bytes.
 
-A blob is written under a temporary name, synced, renamed, and the directory synced; so whatever carries a blob's name
-is complete, and a put that returned survives a power cut. The files fan out over 256 directories by the first two
-digits of the key. Puts that need the same directory on the medium share its syncs. The index in memory holds keys and
-sizes.
+A put writes the blob under a temporary name, syncs it, renames it and syncs the directory. A file with a blob's name is
+therefore always complete, and a put that has returned survives a power failure. The files are spread over 256 fan-out
+directories by the first two hexadecimal digits of the key. Concurrent puts into one directory share its syncs. An
+in-memory index holds the keys and sizes.
 """
 
 from __future__ import annotations
@@ -21,23 +21,33 @@ from gostore.core.errors import BadRequest, Corrupt, NotFound, Unavailable
 from gostore.env import Env
 from gostore.storage.advice import FULL, after_failure
 
-# Blobs being written at a time; more wait in order. Bounds the open files; a disk is busy with far fewer.
+# Maximum number of blobs that are written concurrently; further puts wait in FIFO order. This bounds the number of open
+# files. Far fewer writes are enough to saturate a disk.
 PUTS_IN_FLIGHT_MAX: Final = 64
 
 FANS_FEW: Final = 64
-"""A store with more fan-out directories soon needs all. More: more syncs of new ones; fewer: a small store is opened
-more slowly."""
+"""Number of fan-out directories that are created on demand; after that, all remaining ones are created at once.
+
+A store that has this many will soon need all 256. A higher value costs more directory syncs; a lower value makes small
+stores slower to open.
+"""
 
 AT_ONCE_SIZE_BYTES: Final = 64 * 1024
-"""Up to this, writing a blob into the page cache takes less time than having a worker do it."""
+"""Largest blob that is written directly from the event loop instead of by a worker thread.
+
+Up to this size, writing to the page cache is faster than handing the write to a worker.
+"""
 
 LOG_ROOM_BYTES: Final = 256 * 1024 * 1024
-"""Of the disk, left to the node's log: a log that cannot grow ends the node, and a deletion needs it too. More: a full
-cluster can be used for longer; less: files have more room."""
+"""Disk space that blobs must leave free for the node's write-ahead log.
+
+A node stops if its log cannot grow, and even deleting a file writes to the log. A higher value keeps a full cluster
+usable for longer; a lower value leaves more space for files.
+"""
 LOG_ROOM_SHARE: Final = 4
-"""On a small disk, the log is left one part in so many of what blobs have or could have."""
+"""Divisor for the log's reserve on a small disk: the log gets at most (free bytes + blob bytes) / this value."""
 LOG_ROOM_BYTES_MIN: Final = 1024 * 1024
-"""Less would be of no use to a log: such a tiny disk is for blobs."""
+"""Smallest reserve of disk space that is useful to the log. If the reserve would be smaller, blobs may use it all."""
 
 _KEY: Final = re.compile(r"[0-9a-f]{64}")
 _FAN_OUT: Final = 2
@@ -47,7 +57,7 @@ _TEMPORARY: Final = ".tmp"
 
 
 class DirectorySyncs:
-    """Group commit for directories: all who ask while one is being synced share the next sync of it."""
+    """Group commit for directory syncs: all callers that arrive during a sync of a directory share its next sync."""
 
     def __init__(self, env: Env) -> None:
         self._env = env
@@ -55,11 +65,12 @@ class DirectorySyncs:
         self.syncs = 0
 
     async def sync(self, name: str) -> None:
-        """Return when what was created, renamed or removed in the directory is on the medium. Raises ``OSError``."""
+        """Wait until all creations, renames and removals in the directory ``name`` are durable. Raises ``OSError``."""
         future = asyncio.get_running_loop().create_future()
         waiting = self._waiting.get(name)
         if waiting is None:
-            # The task ends when no call waits. It belongs to no caller, as cancelling one must not affect the others.
+            # The task exits when no caller is waiting. No caller owns it, so cancelling one caller does not affect the
+            # others.
             self._env.tasks.start(self._run(name), name=f"sync-directory {name}")
             self._waiting[name] = [future]
         else:
@@ -81,25 +92,25 @@ class DirectorySyncs:
         except OSError as failure:
             error = failure
         finally:
-            # A sync that failed has failed for those too who came while it ran: it is not tried again.
+            # A failed sync is never retried, so it also fails the callers that arrived while it was running.
             for future in served + self._waiting.pop(name):
                 if not future.done():
                     future.set_exception(error or Unavailable("the node is stopping", definite=False))
 
 
 class BlobStore:
-    """Made by :meth:`open`."""
+    """A content-addressed store of immutable blobs on the node's disk. Create it with :meth:`open`."""
 
     def __init__(self, env: Env, directory: str) -> None:
         self._env = env
         self._directory = directory
         self._sizes: dict[str, int] = {}
-        self._hashes: dict[str, int] = {}  # of large blobs that were right when they were last looked at
+        self._hashes: dict[str, int] = {}  # fast checksums of large blobs whose SHA-256 has been verified
         self._bytes = 0
-        self._unwritten = 0  # bytes of puts that the disk does not count yet
-        self._busy: dict[str, asyncio.Future[None]] = {}  # keys that a put or remove is at work on
+        self._unwritten = 0  # bytes of puts in flight that the disk's free space does not reflect yet
+        self._busy: dict[str, asyncio.Future[None]] = {}  # keys with a put or remove in progress
         self._made: dict[str, None] = {}  # fan-out directories that exist
-        self._fans: dict[str, None] = {}  # those that are on the medium
+        self._fans: dict[str, None] = {}  # fan-out directories whose creation is durable
         self._slots = asyncio.Semaphore(PUTS_IN_FLIGHT_MAX)
         self._syncs = DirectorySyncs(env)
         self._failed: str | None = None
@@ -107,9 +118,9 @@ class BlobStore:
 
     @classmethod
     async def open(cls, env: Env, directory: str = "blobs") -> Self:
-        """Find what is there and drop what was not finished. All that is found is on the medium when this returns.
+        """Open the store: index the existing blobs and delete unfinished temporary files.
 
-        Raises ``Unavailable`` when the disk fails.
+        All indexed blobs are durable when this returns. Raises ``Unavailable`` if the disk fails.
         """
         store = cls(env, directory)
         try:
@@ -121,8 +132,8 @@ class BlobStore:
     async def _recover(self) -> None:
         disk = self._env.disk
         disk.mkdir(self._directory)
-        # A node that was killed may have left names that only the page cache knows: they do not count before they are
-        # on the medium.
+        # A killed node may have left directory entries that exist only in the page cache. Sync them before relying on
+        # them.
         await disk.sync_dir(self._directory.rpartition("/")[0])
         await disk.sync_dir(self._directory)
         for fan in disk.listdir(self._directory):
@@ -141,10 +152,12 @@ class BlobStore:
             self._made[fan] = self._fans[fan] = None
 
     async def put(self, key: str, data: bytes | memoryview) -> bool:
-        """Store a blob; it is on the medium when this returns. False: it was there already. A damaged copy is replaced.
+        """Store a blob durably, replacing a corrupt copy if there is one. Return False if an intact copy already
+        existed.
 
-        Raises ``BadRequest`` for a malformed key, ``Corrupt`` when the data are not those that the key names,
-        ``Unavailable`` when the disk is full (definite: nothing was stored; the node goes on) or fails (indefinite).
+        Raises ``BadRequest`` for a malformed key, and ``Corrupt`` if ``key`` is not the SHA-256 of ``data``. Raises
+        ``Unavailable`` if the disk is full (definite: nothing was stored, and the node keeps running) or fails
+        (indefinite).
         """
         _check(key)
         async with self._exclusive(key):
@@ -166,16 +179,17 @@ class BlobStore:
         return True
 
     def _holds(self, key: str, data: bytes | memoryview) -> bool:
-        """Whether these bytes are here, undamaged."""
+        """Return whether the blob ``key`` is on disk with exactly the content ``data``."""
         try:
             return key in self._sizes and self._env.disk.read_bytes(self._path(key)) == data
         except OSError:
             return False
 
     def get(self, key: str) -> bytes:
-        """The bytes of a blob, verified. Raises ``NotFound``, and ``Corrupt`` when they are no longer what they were.
+        """Return the content of a blob after verifying its checksum.
 
-        A corrupt blob stays until it is put again or removed.
+        Raises ``NotFound``, or ``Corrupt`` if the blob is unreadable or damaged. A corrupt blob stays on disk until it
+        is put again or removed.
         """
         if key not in self._sizes:
             raise NotFound(f"there is no blob {key} on {self._env.name}", key=key)
@@ -190,9 +204,10 @@ class BlobStore:
         return data
 
     def _is_intact(self, key: str, data: bytes) -> bool:
-        """The SHA-256 of a large blob is taken once. Then a hash that takes a twentieth of the time finds damage.
+        """Return whether ``data`` is the correct content of the blob ``key``.
 
-        Nobody can forge the blob by that who could not also read the node's secret.
+        The SHA-256 of a large blob is computed only once. Later reads detect corruption with XXH3, which is 20 times
+        faster. XXH3 is not cryptographic, but an attacker who can modify the blob could also read the node's secret.
         """
         known = self._hashes.get(key)
         if known is not None:
@@ -203,7 +218,7 @@ class BlobStore:
         return True
 
     def _note(self, key: str, data: bytes | memoryview) -> None:
-        """These are the bytes that the key names."""
+        """Cache a fast checksum of ``data``, the verified content of ``key``, if the blob is large."""
         if len(data) > AT_ONCE_SIZE_BYTES:
             self._hashes[key] = xxh3_64_intdigest(data)
 
@@ -211,20 +226,20 @@ class BlobStore:
         return key in self._sizes
 
     def size(self, key: str) -> int:
-        """In bytes. Raises ``NotFound``."""
+        """Return the size of a blob in bytes. Raises ``NotFound``."""
         if key not in self._sizes:
             raise NotFound(f"there is no blob {key} on {self._env.name}", key=key)
         return self._sizes[key]
 
     def keys(self) -> Iterator[str]:
-        """All keys there are at the time of the call, sorted."""
+        """Return a sorted iterator over the keys that exist at the time of the call."""
         return iter(sorted(self._sizes))
 
     def __len__(self) -> int:
         return len(self._sizes)
 
     async def remove(self, key: str) -> bool:
-        """Delete a blob, on the medium too; False: there was none. Raises ``Unavailable`` when the disk fails."""
+        """Delete a blob durably. Return False if it did not exist. Raises ``Unavailable`` if the disk fails."""
         _check(key)
         async with self._exclusive(key):
             size = self._sizes.pop(key, None)
@@ -242,9 +257,9 @@ class BlobStore:
         return True
 
     def statistics(self) -> dict[str, int]:
-        """Counters since the opening, and what there is now: ``blobs`` and their ``bytes``.
+        """Return counters since the store was opened, and the current number of ``blobs`` and their ``bytes``.
 
-        ``known``: puts of what was there; ``unfinished``: temporary files that the opening dropped.
+        ``known`` counts puts of blobs that already existed. ``unfinished`` counts temporary files deleted on opening.
         """
         return {
             **self._statistics,
@@ -254,7 +269,7 @@ class BlobStore:
         }
 
     def refuses(self) -> str:
-        """Why the next blob would be refused; empty while there is room."""
+        """Return the reason why the next put would be rejected, or an empty string if it would be accepted."""
         spare = self._env.disk.spare_bytes()
         try:
             self._leave_room(1)
@@ -265,12 +280,15 @@ class BlobStore:
         return self._failed or ""
 
     def spare_bytes(self) -> int | None:
-        """Free bytes of the disk; None when there is no limit."""
+        """Return the free space of the disk in bytes, or None if it is unlimited."""
         return self._env.disk.spare_bytes()
 
     @contextlib.asynccontextmanager
     async def _exclusive(self, key: str) -> AsyncIterator[None]:
-        """One put or remove of a key at a time; the others look again when it is done."""
+        """Hold a per-key lock, so that only one put or remove of ``key`` runs at a time.
+
+        Raises ``Unavailable`` if the store has failed.
+        """
         while (other := self._busy.get(key)) is not None:
             await asyncio.wait([other])
         if self._failed is not None:
@@ -314,17 +332,17 @@ class BlobStore:
             await file.sync()
 
     def _leave_room(self, size: int) -> None:
-        """Raises ``Unavailable`` when the log would lack room with ``size`` bytes more."""
+        """Raise ``Unavailable`` if storing ``size`` more bytes would use disk space that is reserved for the log."""
         spare = self._env.disk.spare_bytes()
         if spare is None:
             return
         spare -= self._unwritten
         room = min(LOG_ROOM_BYTES, (spare + self._bytes) // LOG_ROOM_SHARE)
         if room >= LOG_ROOM_BYTES_MIN and spare < room + size:
-            raise self._full(f", but for {max(spare, 0)} bytes that the log may need")
+            raise self._full(f", except for {max(spare, 0)} bytes reserved for the log")
 
     async def _make_fan(self, key: str) -> None:
-        """Have the directory of a key on the medium; a store that has many of them makes all others with it."""
+        """Durably create the fan-out directory of ``key``. Once ``FANS_FEW`` exist, create all remaining ones too."""
         fan = key[:_FAN_OUT]
         if fan in self._fans:
             return
@@ -339,7 +357,11 @@ class BlobStore:
 
     @contextlib.contextmanager
     def _space(self) -> Iterator[None]:
-        """A full disk is no failed one: the put is undone and the node goes on. (A sync that fails is the end.)"""
+        """Convert a "disk full" error inside the block into a definite ``Unavailable``.
+
+        A full disk is not a disk failure: the put is rolled back and the node keeps running. A failed sync, in
+        contrast, stops the node.
+        """
         try:
             yield
         except OSError as error:
@@ -351,7 +373,7 @@ class BlobStore:
         return Unavailable(f"the disk of {self._env.name} is full{but}: free space or store elsewhere", full=True)
 
     def _undo(self, key: str) -> None:
-        """The put did not happen: what is in the index is what is on the disk. A damaged copy stays."""
+        """Delete the files of a failed put, so that the disk matches the index. An existing corrupt copy is kept."""
         path = self._path(key)
         for name in (path + _TEMPORARY, *([path] if key not in self._sizes else [])):
             with contextlib.suppress(OSError):
@@ -372,7 +394,7 @@ class BlobStore:
 
     def _fail(self, what: str, error: OSError) -> Unavailable:
         if self._failed is None:
-            # It is not tried again, as what was not synced may be gone already.
+            # Never retry: the kernel may already have dropped the unsynced data.
             self._failed = f"{what} failed: {error}; {after_failure(error)}"
             self._env.events.publish("disk_failed", what=what, error=str(error))
             self._env.fatal(self._failed)

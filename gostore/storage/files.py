@@ -1,4 +1,4 @@
-"""The files of a log's segments: their names, their open handles, how one comes and how one goes."""
+"""Naming, creation and deletion of the write-ahead log's segment files, and a cache of their open handles."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from gostore.core.ports import Disk, File
 from gostore.storage import segments
 from gostore.storage.segments import RECORD_SIZE_BYTES, Head, RawRecord
 
-# Files kept open, the newest segment's included.
+# Maximum number of segment files kept open, including the newest segment.
 HANDLES_MAX: Final = 8
 
 _NAME: Final = re.compile(r"(\d{10})\.wal")
@@ -17,7 +17,7 @@ _TEMPORARY: Final = "next.tmp"
 
 
 class SegmentFiles:
-    """The segments of one log in one directory."""
+    """Manages the segment files of one write-ahead log in one directory, with an LRU cache of open handles."""
 
     def __init__(self, disk: Disk, directory: str) -> None:
         self._disk = disk
@@ -29,13 +29,13 @@ class SegmentFiles:
         return f"{self._directory}/{number:010d}.wal"
 
     async def find(self) -> list[int]:
-        """The numbers of the segments that are there, ascending; an unfinished one is dropped."""
+        """Return the numbers of the existing segments in ascending order, and delete an unfinished segment file."""
         self._disk.mkdir(self._directory)
         names = self._disk.listdir(self._directory)
         if _TEMPORARY in names:
             self._disk.remove(f"{self._directory}/{_TEMPORARY}")
-        # A node that was killed may have left names that only the page cache knows: they do not count before they are
-        # on the medium.
+        # A killed node may have left directory entries that exist only in the page cache. Sync them before relying on
+        # them.
         await self._disk.sync_dir(self._directory.rpartition("/")[0])
         await self._disk.sync_dir(self._directory)
         numbers = [int(match[1]) for name in names if (match := _NAME.fullmatch(name)) is not None]
@@ -43,17 +43,20 @@ class SegmentFiles:
         return numbers
 
     def open(self, number: int) -> File:
-        """The shared handle of a segment; it may be closed when others are asked for."""
+        """Return the cached, shared handle of a segment. Opening other segments may evict and close it."""
         file = self._handles.pop(number, None) or self._disk.open(self.name(number))
         self._keep(number, file)
         return file
 
     def open_own(self, number: int) -> File:
-        """A handle that the caller closes."""
+        """Open a separate handle for a segment, outside the cache. The caller must close it."""
         return self._disk.open(self.name(number))
 
     async def create(self, number: int, mark: int, outlines: list[RawRecord]) -> Head:
-        """Make the next segment; it gets its name when its head is on the medium. Raises ``OSError``."""
+        """Create the next segment file and return its header.
+
+        The file is renamed to its final name only after its header and outline records are durable. Raises ``OSError``.
+        """
         temporary = f"{self._directory}/{_TEMPORARY}"
         start = segments.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)
         head = Head(number, mark, start)
@@ -71,13 +74,13 @@ class SegmentFiles:
         except BaseException:
             file.close()
             raise
-        # Not before: a read of an old segment may close a handle meanwhile.
+        # Cache the handle only now: during the awaits above, a read of an old segment could have evicted it.
         self._newest = number
         self._keep(number, file)
         return head
 
     async def remove(self, number: int) -> None:
-        """Delete a segment, on the medium too. Raises ``OSError``."""
+        """Delete a segment file durably. Raises ``OSError``."""
         if number in self._handles:
             self._handles.pop(number).close()
         self._disk.remove(self.name(number))

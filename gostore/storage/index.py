@@ -1,7 +1,7 @@
-"""What a log holds and where: the index that is kept in memory. Pure.
+"""The in-memory index of the write-ahead log: which entries each group has, and where they are stored. No I/O.
 
-An entry costs 12 bytes here (8 for its location, 4 for its length) besides its group's runs of terms, a pair of numbers
-for each change of leader; its payload stays on the disk.
+Each entry takes 12 bytes: 8 for its location and 4 for its length. Terms are run-length encoded, with one pair of
+numbers per leader change. Payloads stay on disk.
 """
 
 from __future__ import annotations
@@ -15,15 +15,16 @@ from typing import Final
 from gostore.storage import segments
 from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord
 
-# A location is segment number << 32 | offset, or, with the highest bit, the number of a record in the buffer.
+# A location is `segment number << 32 | offset`. If its highest bit is set, the other bits are instead the sequence
+# number of a record in the write buffer.
 _OFFSET_BITS: Final = 32
 _OFFSET: Final = (1 << _OFFSET_BITS) - 1
 BUFFERED: Final = 1 << 63
 MISSING: Final = (1 << 64) - 1
-"""The location of an entry that an outline names and whose record was not met yet."""
+"""Placeholder location for an entry that an outline record lists, but whose own record recovery has not yet read."""
 
-# Dropped places at the front are given back when there are more of them than this and than live ones: then the cost
-# of moving the rest is constant per entry.
+# Dropped slots at the front of the arrays are freed once they outnumber both this value and the live slots. This keeps
+# the amortized cost of shifting the rest constant per entry.
 _DROPPED_MAX: Final = 1024
 
 _PAIR: Final = struct.Struct("<QQ")
@@ -35,12 +36,12 @@ def location_of(segment: int, offset: int) -> int:
 
 
 def place_of(location: int) -> tuple[int, int]:
-    """(segment, offset) of a location that is neither buffered nor missing."""
+    """Decode a location into ``(segment, offset)``. The location must be neither buffered nor missing."""
     return location >> _OFFSET_BITS, location & _OFFSET
 
 
 class GroupIndex:
-    """The entries ``first`` .. ``next - 1`` of one group: locations, lengths of payloads, terms."""
+    """The index of one group's log entries ``first`` to ``next - 1``: their locations, payload lengths and terms."""
 
     __slots__ = ("_dropped", "_lengths", "_locations", "_starts", "_terms", "first")
 
@@ -68,77 +69,79 @@ class GroupIndex:
         return self._locations[index - self.first + self._dropped]
 
     def length(self, index: int) -> int:
-        """Of the payload, in bytes."""
+        """Return the payload length of the entry ``index``, in bytes."""
         return self._lengths[index - self.first + self._dropped]
 
     def term(self, index: int) -> int:
         return self._terms[bisect_right(self._starts, index) - 1]
 
     def relocate(self, index: int, location: int, length: int) -> None:
-        place = index - self.first + self._dropped
-        self._locations[place] = location
-        self._lengths[place] = length
+        slot = index - self.first + self._dropped
+        self._locations[slot] = location
+        self._lengths[slot] = length
 
     def settle(self, index: int, before: int, after: int) -> bool:
-        """The entry lies at ``after``, if it lay at ``before``; whether it did."""
-        place = index - self.first + self._dropped
-        if not self._dropped <= place < len(self._locations) or self._locations[place] != before:
+        """Change the entry's location to ``after`` if it is currently ``before`` (compare-and-set). Return whether it
+        was.
+        """
+        slot = index - self.first + self._dropped
+        if not self._dropped <= slot < len(self._locations) or self._locations[slot] != before:
             return False
-        self._locations[place] = after
+        self._locations[slot] = after
         return True
 
     def drop_suffix(self, index: int) -> list[tuple[int, int]]:
-        """Forget the entries from ``index`` (at least ``first``) on; returns their (location, length)."""
-        place = index - self.first + self._dropped
-        gone = list(zip(self._locations[place:], self._lengths[place:], strict=True))
-        del self._locations[place:]
-        del self._lengths[place:]
+        """Drop the entries from ``index`` (at least ``first``) onwards; return their ``(location, length)`` pairs."""
+        slot = index - self.first + self._dropped
+        dropped = list(zip(self._locations[slot:], self._lengths[slot:], strict=True))
+        del self._locations[slot:]
+        del self._lengths[slot:]
         while self._starts and self._starts[-1] >= index:
             self._starts.pop()
             self._terms.pop()
-        return gone
+        return dropped
 
     def drop_prefix(self, index: int) -> list[tuple[int, int]]:
-        """Forget the entries below ``index``, which may lie beyond the end; returns their (location, length)."""
+        """Drop the entries below ``index``, which may be past the end; return their ``(location, length)`` pairs."""
         count = min(index, self.next) - self.first
         if index > self.next:
-            gone = self.drop_suffix(self.first)
+            dropped = self.drop_suffix(self.first)
             self.first = index
-            return gone
+            return dropped
         end = self._dropped + count
-        gone = list(zip(self._locations[self._dropped : end], self._lengths[self._dropped : end], strict=True))
+        dropped = list(zip(self._locations[self._dropped : end], self._lengths[self._dropped : end], strict=True))
         self.first = index
         self._dropped = end
         if self._dropped > max(_DROPPED_MAX, len(self._locations) - self._dropped):
             del self._locations[: self._dropped]
             del self._lengths[: self._dropped]
             self._dropped = 0
-        # The run that holds `first` stays; with no entry left none does.
+        # Keep the run of terms that contains `first`. If no entry is left, keep no run.
         runs = len(self._starts) if self.first == self.next else bisect_right(self._starts, self.first) - 1
         del self._starts[:runs]
         del self._terms[:runs]
         if self._starts:
             self._starts[0] = self.first
-        return gone
+        return dropped
 
     def missing(self) -> int | None:
-        """The lowest index whose record was not met, ``None`` when all were."""
-        for place in range(self._dropped, len(self._locations)):
-            if self._locations[place] == MISSING:
-                return place - self._dropped + self.first
+        """Return the lowest index whose record recovery has not read, or ``None`` if no entry is missing."""
+        for slot in range(self._dropped, len(self._locations)):
+            if self._locations[slot] == MISSING:
+                return slot - self._dropped + self.first
         return None
 
     def outline(self) -> bytes:
-        """What there is, without where: the next index and the runs of terms."""
+        """Serialize the group's outline: its next index and its runs of terms, without any locations."""
         pairs = [(self.next, 0)]
         pairs += zip(self._starts, self._terms, strict=True)
         return b"".join(_PAIR.pack(*pair) for pair in pairs)
 
     @classmethod
     def from_outline(cls, first: int, outline: bytes | memoryview) -> GroupIndex:
-        """A group of which every entry is :data:`MISSING`.
+        """Build an index from a serialized outline, with the location of every entry set to :data:`MISSING`.
 
-        Raises ``ValueError`` for what :meth:`outline` did not make.
+        Raises ``ValueError`` if ``outline`` is not valid output of :meth:`outline`.
         """
         if not outline or len(outline) % _PAIR.size:
             raise ValueError("not an outline")
@@ -155,19 +158,26 @@ class GroupIndex:
 
 
 class LogIndex:
-    """All groups of a log, and how many bytes of entries are still needed in each segment (``live``)."""
+    """The in-memory index of all groups in a write-ahead log.
+
+    ``live`` maps each segment number to the bytes of its entries that are still needed.
+    """
 
     def __init__(self) -> None:
         self.groups: dict[int, GroupIndex] = {}
         self.live: dict[int, int] = {}
 
     def find(self, group: int, index: int) -> GroupIndex | None:
-        """The group when it has this entry."""
+        """Return the group's index if it contains the entry ``index``, otherwise None."""
         entries = self.groups.get(group)
         return entries if entries is not None and entries.first <= index < entries.next else None
 
     def append(self, group: int, term: int, index: int, length: int, location: int) -> None:
-        """Raises ``ValueError`` when ``index`` is not the group's next one; the first entry of a group may be any."""
+        """Add an entry to the index of its group.
+
+        The first entry of a group may have any index. After that, raises ``ValueError`` unless ``index`` is the next
+        one.
+        """
         entries = self.groups.get(group)
         if entries is None:
             entries = self.groups[group] = GroupIndex(index)
@@ -190,16 +200,17 @@ class LogIndex:
             self._count(location, length, -1)
 
     def holds(self, record: RawRecord, location: int) -> bool:
-        """True when this record, at this location, is an entry that is still needed."""
+        """Return whether the record at ``location`` is a live entry, that is, the index still points to it."""
         if record.type not in _ENTRIES:
             return False
         entries = self.find(record.group, record.index)
         return entries is not None and entries.location(record.index) == location
 
     def settle(self, records: Iterable[RawRecord], buffered: int, location: int) -> None:
-        """Records that were in the buffer, from ``buffered`` on, lie in a segment now, one behind the other.
+        """Update the locations of records that were flushed from the write buffer to a segment.
 
-        Those that are no entries, or are not needed any more, are passed over.
+        The records had consecutive buffer locations from ``buffered`` and are now contiguous on disk from ``location``.
+        Records that are not entries, or are no longer live, are skipped.
         """
         segment, live = location >> _OFFSET_BITS, 0
         for type_, group, _, index, _, payload in records:
@@ -213,16 +224,16 @@ class LogIndex:
         self.live[segment] = self.live.get(segment, 0) + live
 
     def relocate(self, record: RawRecord, location: int) -> None:
-        """An entry that is there lies elsewhere from now on."""
+        """Point the index for an existing entry to its new ``location``, and update the live byte counts."""
         entries = self.groups[record.group]
         self._count(entries.location(record.index), entries.length(record.index), -1)
         entries.relocate(record.index, location, len(record.payload))
         self._count(location, len(record.payload), 1)
 
     def replay(self, record: RawRecord, location: int, *, oldest: bool) -> None:
-        """Do what a record says; ``oldest``: it stands in the oldest segment that there is.
+        """Apply a record to the index during recovery. ``oldest`` is true if it comes from the oldest existing segment.
 
-        Raises ``ValueError`` when it does not follow from the records before.
+        Raises ``ValueError`` if the record is inconsistent with the preceding ones.
         """
         type_, group, term, index, _, payload = record
         if type_ == segments.ENTRY:
@@ -242,14 +253,14 @@ class LogIndex:
             raise ValueError(f"there is no record type {type_}")
 
     def outlines(self) -> list[RawRecord]:
-        """The records that make a later segment understandable without the earlier ones."""
+        """Return one ``OUTLINE`` record per group. They let recovery read a new segment without the earlier ones."""
         return [
             RawRecord(segments.OUTLINE, group, 0, entries.first, 0, entries.outline())
             for group, entries in sorted(self.groups.items())
         ]
 
     def missing(self) -> tuple[int, int] | None:
-        """(group, index) of an entry that should be there and is not."""
+        """Return ``(group, index)`` of an entry that an outline lists but whose record was not found, or None."""
         for group, entries in self.groups.items():
             if (index := entries.missing()) is not None:
                 return group, index
@@ -260,7 +271,7 @@ class LogIndex:
         if oldest and entries is None:
             self.groups[record.group] = GroupIndex.from_outline(record.index, record.payload)
         elif entries is None or (entries.first, entries.outline()) != (record.index, record.payload):
-            raise ValueError(f"group {record.group} does not hold what its outline says")
+            raise ValueError(f"group {record.group} does not match its outline record")
 
     def _count(self, location: int, length: int, sign: int) -> None:
         # Neither a missing nor a buffered entry takes space in a segment.

@@ -1,54 +1,63 @@
-"""The record format of the write-ahead log, and how damage is told from a torn tail. Pure: reads are handed in.
+"""The on-disk format of the write-ahead log, and the rules that distinguish corruption from a torn tail.
+
+This module does no I/O: the caller passes in a read function.
 
 Theory of operation
 ===================
 
-A log is a row of *segments*, numbered files. A segment is a header followed by records; all numbers are little-endian.
+A log is a sequence of *segments*, which are numbered files. A segment is a header followed by records. All numbers are
+little-endian.
 
 ======== ====== ================================================================================================
 segment  ``4s`` magic
-header   ``H``  format version: another one than ours is refused by name
+header   ``H``  format version: any other version is rejected with an error that names it
          ``xx``
          ``I``  mark: a random number that begins every record of this segment
          ``Q``  the segment's number
-         ``I``  start: up to here the file was synced before it got its name
+         ``I``  start: the file was synced up to this offset before it got its name
          ``I``  CRC of the above
 record   ``I``  mark
-         ``I``  CRC of the rest of this header, begun at mark + offset, so that a record is valid in one place only
+         ``I``  CRC of the rest of this header, seeded with mark + offset: a record is valid at one offset only
          ``I``  CRC of the payload
          ``I``  length of the payload
-         ``I``  synced: up to here the file was known to be on the medium when the record was written
+         ``I``  synced: the file was known to be durable up to this offset when the record was written
          ``I``  group
          ``Q``  term
          ``Q``  index
-         ``H``  kind: the caller's own
+         ``H``  kind: defined by the caller
          ``B``  type: see below
 ======== ====== ================================================================================================
 
-A power cut leaves the end of a log in any state: bytes that were never synced may be there, missing, half written, and
-*later ones may be there while earlier ones are not*, for the pages of a file reach the medium in no promised order.
-None of them was acknowledged, so the log ends where they first fail to check, and whatever follows is cut off. A
-damaged byte that had been synced is another matter: the entries behind it were acknowledged, others count on this node
-having them, and to cut them off in silence would break every promise the cluster makes. Both look the same at the
-damaged place; what tells them apart is evidence written later (the persist records of Alagappan et al., "Protocol-Aware
-Recovery for Consensus-Based Storage", FAST 2018, do the same). Damage at offset p is *damage in the middle* when
+A power failure can leave the end of a log in any state. Unsynced bytes may be present, missing or half written, and
+*later bytes may be present while earlier ones are not*, because the pages of a file reach the disk in no guaranteed
+order. None of these bytes was acknowledged, so the log ends at the first invalid record and the rest is truncated.
 
-- a later segment exists: a segment gets its name only after its predecessor was synced; or
-- p lies before ``start``; or
-- somewhere after p stands a valid record header whose ``synced`` is above p: p had been synced before that was written.
+Corruption of synced bytes is different. The entries after it were acknowledged and other nodes rely on this node having
+them, so truncating them silently would violate the cluster's guarantees. Both cases look the same at the invalid
+record. Only evidence written later distinguishes them (like the persist records of Alagappan et al., "Protocol-Aware
+Recovery for Consensus-Based Storage", FAST 2018). An invalid record at offset p is *mid-log corruption* if
 
-Otherwise it is a *torn tail*. The log helps with the evidence: a batch of records is written only when the batch before
-it is synced, so each batch vouches for all before it; and when nothing more comes for a moment, a record of type
-``SYNCED`` is added, which no one waits for. What remains in doubt, and must, is the last batch after a power cut that
-also took this note: then a flipped bit in it cannot be told from a write that never arrived.
+- a later segment exists, because a segment gets its name only after its predecessor was synced; or
+- p is less than ``start``; or
+- a valid record header after p has ``synced`` greater than p, so p was synced before that record was written.
 
-To look for evidence behind a hole, where the lengths that lead from record to record are lost, the rest of the file is
-searched for the mark. User data cannot pass for evidence, as the mark is random and the CRC depends on the place.
+Otherwise it is a *torn tail*. The log supplies this evidence in two ways. A batch of records is written only after the
+previous batch is synced, so each batch proves that all earlier ones were durable. And when the log is briefly idle, it
+appends a *sync marker*, a record of type ``SYNCED`` that no caller waits for. One case is necessarily ambiguous: if a
+power failure also loses this marker, a flipped bit in the last batch looks like a write that never reached the disk.
 
-Types of records: ``ENTRY`` adds an entry to a group. ``SUFFIX`` voids its entries from ``index`` on, ``PREFIX`` drops
-those below. ``COPY`` repeats an entry whose segment is about to be deleted. ``OUTLINE`` stands at the head of a
-segment, one per group: what the group holds in the segments before (see :mod:`gostore.storage.index`), so that the
-older segments may go and the loss of one that may not is noticed. ``SYNCED`` is the evidence described above.
+After an invalid record, the length fields no longer lead from record to record, so recovery looks for evidence by
+searching the rest of the file for the mark. User data cannot be mistaken for evidence, because the mark is random and
+the CRC depends on the offset.
+
+Record types:
+
+- ``ENTRY`` appends an entry to a group.
+- ``SUFFIX`` discards the group's entries from ``index`` onwards, and ``PREFIX`` discards those below ``index``.
+- ``COPY`` rewrites an entry whose segment is about to be deleted.
+- ``OUTLINE`` summarizes a group's entries in earlier segments (see :mod:`gostore.storage.index`). Each segment starts
+  with one per group, so older segments can be deleted and the loss of a needed one is detected.
+- ``SYNCED`` is the sync marker described above.
 """
 
 from __future__ import annotations
@@ -81,18 +90,19 @@ _U32: Final = 0xFFFF_FFFF
 _FRONT_SIZE: Final = _FRONT.size
 HEAD_SIZE_BYTES: Final = _HEAD.size + _CHECK.size
 RECORD_SIZE_BYTES: Final = _RECORD.size
-"""What a record takes besides its payload."""
+"""Size of a record's header, which is its overhead in addition to the payload."""
 
-# Segments are read in pieces of this size: large enough that system calls do not count, small beside a node's memory.
+# Segments are read in blocks of this size: large enough to amortize system calls, and small compared with a node's
+# memory.
 BLOCK_SIZE_BYTES: Final = 1 << 20
 
 Read = Callable[[int, int], bytes]
-"""(offset, size) -> up to ``size`` bytes, fewer at the end of the file only."""
+"""A function ``read(offset, size)`` that returns ``size`` bytes of a file, or fewer only at the end of the file."""
 
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """The header of a segment."""
+    """The header of a segment file: its number, its random record marker, and the offset where its outlines end."""
 
     number: int
     mark: int
@@ -100,12 +110,12 @@ class Head:
 
 
 class RawRecord(NamedTuple):
-    """A record as it is stored; ``payload`` is bytes when it is written and a view of the block when it is read."""
+    """A log record in its stored form. ``payload`` is ``bytes`` when writing, and a view of the block when reading."""
 
     type: int
     group: int
     term: int
-    index: int  # type: ignore[assignment]  # tuple.index is not missed here
+    index: int  # type: ignore[assignment]  # shadows tuple.index, which is not needed
     kind: int
     payload: bytes | memoryview
 
@@ -116,9 +126,9 @@ def encode_head(head: Head) -> bytes:
 
 
 def decode_head(name: str, data: bytes) -> Head:
-    """The header of the segment ``name``, of which ``data`` are the first bytes.
+    """Parse the header of the segment file ``name`` from ``data``, the first bytes of that file.
 
-    Raises ``Corrupt``, and ``NotSupported`` for another format version.
+    Raises ``Corrupt``, or ``NotSupported`` for another format version.
     """
     if len(data) < HEAD_SIZE_BYTES or data[: len(MAGIC)] != MAGIC:
         raise damaged(name, 0, "it does not begin like a segment of a log")
@@ -137,16 +147,16 @@ def decode_head(name: str, data: bytes) -> Head:
 
 
 def record_header(mark: int, offset: int, synced: int, record: RawRecord) -> bytes:
-    """What stands before the payload when the record begins at ``offset`` of its segment."""
+    """Encode the header that precedes the payload of a record written at ``offset`` in its segment."""
     type_, group, term, index, kind, payload = record
     body = _BODY.pack(crc32(payload), len(payload), synced, group, term, index, kind, type_)
     return _FRONT.pack(mark, crc32(body, (mark + offset) & _U32)) + body
 
 
 def record_at(head: Head, offset: int, data: bytes | memoryview, at: int = 0) -> RawRecord | None:
-    """The record that begins at ``offset``; ``None`` when it is not valid.
+    """Decode the record stored at ``offset`` in its segment. Return ``None`` if it is invalid.
 
-    Its bytes are those of ``data`` from ``at`` on, which end with it or later.
+    The record's bytes start at position ``at`` of ``data``, which may extend beyond the record.
     """
     end = at + RECORD_SIZE_BYTES
     if len(data) < end:
@@ -164,10 +174,11 @@ def record_at(head: Head, offset: int, data: bytes | memoryview, at: int = 0) ->
 
 
 class Scan:
-    """All records of one segment with their offsets, in order; a payload is valid until the next one is asked for.
+    """An iterator over the ``(offset, record)`` pairs of one segment, which verifies checksums and detects a torn tail.
 
-    Afterwards ``end`` is where they end and ``torn`` how many bytes follow. ``last``: no later segment exists.
-    Iterating raises ``Corrupt`` for damage in the middle.
+    A payload is valid only until the next record is requested. After iteration, ``end`` is the offset after the last
+    valid record and ``torn`` is the number of bytes that follow it. ``last`` means that no later segment exists.
+    Iteration raises ``Corrupt`` for mid-log corruption.
     """
 
     def __init__(self, name: str, head: Head, read: Read, size: int, *, last: bool) -> None:
@@ -180,7 +191,7 @@ class Scan:
         self._last = last
 
     def __iter__(self) -> Iterator[tuple[int, RawRecord]]:
-        # The hot loop of recovery: a record costs one unpacking and two checksums, and no copy.
+        # This is the hot loop of recovery: each record costs one unpack and two checksums, and is not copied.
         mark, size, offset = self.head.mark, self._size, self.end
         base, view = offset, memoryview(b"")
         while offset < size:
@@ -195,7 +206,7 @@ class Scan:
                 break
             length: int = fields[3]
             if at + RECORD_SIZE_BYTES + length > len(view):
-                # The checksum vouches for the length; the size of the file bounds the memory all the same.
+                # The checksum has validated the length, but the file size still bounds the allocation.
                 wanted = RECORD_SIZE_BYTES + length
                 if offset + wanted > size:
                     break
@@ -209,10 +220,13 @@ class Scan:
         self._judge()
 
     def _judge(self) -> None:
-        """Nothing valid stands at ``end``: is it the end, a torn tail, or damage in the middle?"""
+        """Classify the offset ``end``, where the valid records stop: end of file, torn tail, or mid-log corruption.
+
+        Sets ``torn`` for a torn tail, and raises ``Corrupt`` for corruption.
+        """
         offset = self.end
         if offset < self.head.start:
-            raise damaged(self.name, offset, "in what was synced before the segment was used")
+            raise damaged(self.name, offset, "in the part that was synced when the segment was created")
         if offset == self._size:
             return
         if not self._last:
@@ -223,7 +237,7 @@ class Scan:
         self.torn = self._size - offset
 
     def _witness(self) -> int | None:
-        """The offset of a record behind ``end`` that was written when ``end`` had been synced."""
+        """Return the offset of a later record that proves that the bytes at ``end`` had been synced, or None."""
         mark = _CHECK.pack(self.head.mark)
         base = self.end + 1
         while base + RECORD_SIZE_BYTES <= self._size:
@@ -237,7 +251,7 @@ class Scan:
                 at = view.find(mark, at + 1)
             if len(view) < RECORD_SIZE_BYTES:
                 break
-            # A header may lie across the border of two blocks.
+            # Overlap the blocks, because a header may span the boundary between two of them.
             base += len(view) - RECORD_SIZE_BYTES + 1
         return None
 

@@ -1,32 +1,32 @@
-"""The write-ahead log of a node: one log, many groups, one fdatasync for all that wait.
+"""The write-ahead log of a node: one log shared by many groups, with group commit (one fdatasync for all waiters).
 
 Theory of operation
 ===================
 
-``append`` and the truncations put a record into a buffer and change the index in memory; nothing is on the disk yet.
-``sync`` waits until all that was appended before it is on the medium. One task, the *flusher*, writes the whole buffer
-as one batch, syncs the file, releases everybody whose records were in it, and takes the next batch: what is appended
-while a sync runs shares the next one (group commit; DeWitt et al., "Implementation Techniques for Main Memory Database
-Systems", SIGMOD 1984). So at most one batch is ever unsynced, and every record can state how much before it was safe,
-which recovery needs (see :mod:`gostore.storage.segments`).
+``append`` and the truncation methods add a record to a buffer and update the in-memory index, without writing to disk.
+``sync`` waits until everything appended before it is durable. One task, the *flusher*, writes the whole buffer as one
+batch, syncs the file, wakes the callers whose records were in the batch, and takes the next batch. Records appended
+during a sync share the next one (group commit; DeWitt et al., "Implementation Techniques for Main Memory Database
+Systems", SIGMOD 1984). At most one batch is therefore unsynced, and every record can store how much of the file before
+it was durable, which recovery needs (see :mod:`gostore.storage.segments`).
 
-A write or sync that fails is the end of this log: the kernel may have dropped the pages and call the next sync a
-success (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). Nothing is tried again, all who
-wait get an indefinite error, and the node stops (``env.fatal``).
+A failed write or sync is fatal, because the kernel may have dropped the dirty pages and report the next sync as
+successful (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). Nothing is retried: all waiters
+get an indefinite error, and the node stops (``env.fatal``).
 
-A batch that fills its segment is followed by a *rotation*: the next segment is written under a temporary name, with an
-outline of every group at its head, synced, renamed, and the directory synced; only then is it written to.
+A batch that fills its segment triggers a *rotation*. The next segment is created under a temporary name and starts with
+an outline of every group. It is synced and renamed, and the directory is synced, before any batch is written to it.
 
-Segments are deleted from the oldest on, one by one, each deletion on the medium before the next, so that what remains
-is always a row without gaps. The *cleaner* does it: a segment without live entries goes at once. A group that is never
-truncated would pin its segment, and with it all later ones; so when the log is larger than ``GARBAGE_FACTOR`` times
-what lives in it, and some slack, the live entries of the oldest segment are written again at the end, synced, and it
-goes too. That is a log-structured cleaner in its simplest order (Rosenblum and Ousterhout, "The Design and
-Implementation of a Log-Structured File System", SOSP 1991); as half of what it passes over is garbage, it frees at
-least as much as it copies.
+The *cleaner* task deletes segments one at a time, oldest first. Each deletion is durable before the next begins, so the
+remaining segments are always consecutive. If the oldest segment has no live entries, it is deleted at once. A group
+that is never truncated would pin its segment and all later ones. So when the log exceeds ``GARBAGE_FACTOR`` times its
+live bytes plus some slack, the cleaner copies the live entries of the oldest segment to the end of the log, syncs them,
+and deletes that segment too. This is log-structured cleaning in its simplest order (Rosenblum and Ousterhout, "The
+Design and Implementation of a Log-Structured File System", SOSP 1991). Since half of the scanned data is garbage, the
+cleaner frees at least as much as it copies.
 
-Payloads stay on the disk, except those in the buffer; what was written lately is in the page cache, which is better at
-keeping it than a second cache here would be.
+Only buffered payloads are held in memory. Recently written data is in the page cache, which caches it better than a
+second cache here would.
 """
 
 from __future__ import annotations
@@ -48,18 +48,19 @@ from gostore.storage.files import SegmentFiles
 from gostore.storage.index import BUFFERED, GroupIndex, LogIndex, location_of, place_of
 from gostore.storage.segments import RECORD_SIZE_BYTES, Head, RawRecord, Scan
 
-# Bytes appended and not yet written. Larger: longer bursts are taken while the disk stalls; smaller: less memory.
+# Maximum number of bytes appended but not yet written. A higher value absorbs longer bursts while the disk stalls; a
+# lower value uses less memory.
 PENDING_SIZE_BYTES_MAX: Final = 64 * MIB
-# The log may grow to this multiple of its live bytes, and by some segments, before live entries are moved. Larger:
-# fewer bytes are written twice; smaller: less space is used.
+# The log may grow to this multiple of its live bytes, plus SLACK_SEGMENTS segments, before the cleaner copies live
+# entries. A higher value means less write amplification; a lower value uses less disk space.
 GARBAGE_FACTOR: Final = 2
 SLACK_SEGMENTS: Final = 2
-# Records the cleaner looks at, and bytes it moves, before others get their turn.
+# The cleaner yields to other tasks after scanning this many records, or after copying this many bytes.
 CLEAN_RECORDS_MAX: Final = 256
 CLEAN_SIZE_BYTES_MAX: Final = 1 * MIB
 
-# After this time without anything to write, a note records that everything is synced. Shorter: less is in doubt after a
-# power cut; longer: single writers are disturbed less. In seconds.
+# Idle time in seconds after which a sync marker (a SYNCED record) is written. A lower value leaves less data ambiguous
+# after a power failure; a higher value interferes less with a lone writer.
 NOTE_AFTER_S: Final = 0.05
 
 _WRITE_SIZE_BYTES: Final = 1 * MIB
@@ -67,15 +68,15 @@ _READ_SIZE_BYTES: Final = 256 * KIB
 
 
 Told = Callable[[Unavailable | None], None]
-"""Called with None when the records are synced, or with an error when the log has failed."""
+"""A callback that receives None once the records are synced, or an error if the log has failed."""
 
 
 class Record(NamedTuple):
-    """An entry of a group, as it was appended."""
+    """One log entry of a group, as it was appended to the write-ahead log."""
 
     group: int
     term: int
-    index: int  # type: ignore[assignment]  # tuple.index is not missed here
+    index: int  # type: ignore[assignment]  # shadows tuple.index, which is not needed
     kind: int
     payload: bytes
 
@@ -90,12 +91,15 @@ class _Segment:
 
     @property
     def filled(self) -> int:
-        """Size without the outlines."""
+        """The segment's size in bytes, excluding its header and outline records."""
         return self.size - self.head.start
 
 
 class Wal:
-    """Made by :meth:`open`. The indices of a group are consecutive. Terms and kinds mean nothing to the log."""
+    """A write-ahead log that stores the entries of many groups and syncs them with group commit.
+
+    Create it with :meth:`open`. The indices within a group are consecutive. The log does not interpret terms or kinds.
+    """
 
     def __init__(self, env: Env, config: StorageConfig, directory: str) -> None:
         self._env = env
@@ -108,9 +112,9 @@ class Wal:
         self._buffer_size = 0
         self._taken = 0  # records at the front of the buffer that are being written
         self._written = 0  # records written; also the number of the first record in the buffer
-        self._synced = 0  # records synced
+        self._synced = 0  # number of records synced
         self._synced_size = 0  # synced bytes of the current segment
-        self._noted = True  # whether the current segment ends with a note that it is synced
+        self._noted = True  # whether the current segment ends with a sync marker
         self._note_timer: asyncio.TimerHandle | None = None
         self._flushed_s = 0.0
         self._waiting: deque[tuple[int, Told]] = deque()
@@ -126,9 +130,9 @@ class Wal:
 
     @classmethod
     async def open(cls, env: Env, config: StorageConfig, directory: str = "wal") -> Self:
-        """Recover an existing log, or begin a new one. Everything that was found is synced at return.
+        """Recover an existing log or create a new one. All recovered records are durable when this returns.
 
-        Raises ``Corrupt`` for damage in the middle (it names file and offset), ``NotSupported`` for another format
+        Raises ``Corrupt`` for mid-log corruption (with the file and offset), ``NotSupported`` for another format
         version, and ``Unavailable`` if the disk fails.
         """
         wal = cls(env, config, directory)
@@ -147,9 +151,9 @@ class Wal:
         return wal
 
     async def close(self) -> None:
-        """Sync what was appended, and close the log.
+        """Sync all appended records and close the log.
 
-        Call it while the node's tasks still run. Calling it again has no effect.
+        Call this while the node's tasks are still running. A second call has no effect.
         """
         if self._cleaner is not None:
             self._cleaner.cancel()
@@ -166,7 +170,7 @@ class Wal:
             await self._replay(number, last=number == numbers[-1])
             await asyncio.sleep(0)  # let other tasks run
         if (missing := self._index.missing()) is not None:
-            why = f"or one before it is gone: entry {missing[1]} of group {missing[0]} is nowhere"
+            why = f"or an earlier segment is missing: entry {missing[1]} of group {missing[0]} was not found"
             raise segments.damaged(self._files.name(numbers[0]), 0, why)
         if numbers:
             await self._end_tail()
@@ -185,8 +189,8 @@ class Wal:
             raise segments.damaged(self._files.name(number - 1), 0, "as it is missing")
         file = self._files.open(number)
         if last:
-            # If the node was killed, its unsynced records are valid, but only after a sync. Records of a failed sync
-            # look the same in the page cache and will never reach the disk.
+            # If the node was killed, its unsynced records are valid but must be synced first. Records of a failed sync
+            # look the same in the page cache yet will never reach the disk, so drop the cache.
             await file.sync()
             file.drop_cache()
         head = segments.decode_head(name, file.read(0, segments.HEAD_SIZE_BYTES))
@@ -198,16 +202,18 @@ class Wal:
             try:
                 replay(record, location_of(number, offset), oldest=oldest)
             except ValueError as error:
-                raise segments.damaged(name, offset, f"it does not follow from what is before: {error}") from None
+                raise segments.damaged(
+                    name, offset, f"the record is inconsistent with earlier records: {error}"
+                ) from None
         self._segments[number] = _Segment(name, head, scan.end)
         self._statistics["torn_bytes"] += scan.torn
 
     async def _end_tail(self) -> None:
-        """Cut off an incomplete end, and mark the rest as synced."""
+        """Truncate a torn tail from the last segment, then write a sync marker for the remaining records."""
         file, size = self._current_file(), self._current.size
         if file.size() > size:
             file.truncate(size)
-            # Sync before anything is written there: the part that was cut off must not come back between new records.
+            # Sync before appending, so that the truncated bytes cannot reappear between new records.
             await file.sync()
         self._synced_size, self._noted = size, False
         await self._note_synced()
@@ -215,10 +221,10 @@ class Wal:
     # appending
 
     def append(self, group: int, term: int, index: int, payload: bytes, kind: int = 0) -> None:
-        """Add an entry; it is durable after the next :meth:`sync`. A group's first entry may have any index.
+        """Append an entry. It is durable after the next :meth:`sync`. A group's first entry may have any index.
 
-        Raises ``ValueError`` for an index that is not the next one, ``TooLarge``, and ``Unavailable`` when too much
-        waits for the disk or the log has failed; in each case nothing was appended.
+        Raises ``ValueError`` if ``index`` is not the next index, ``TooLarge`` for an oversized payload, and
+        ``Unavailable`` if the write buffer is full or the log has failed. In each case nothing is appended.
         """
         size_max = self._config.record_size_bytes_max
         if len(payload) > size_max:
@@ -226,44 +232,45 @@ class Wal:
         self.append_all(group, index, ((term, kind, bytes(payload)),))
 
     def append_all(self, group: int, index: int, entries: Sequence[tuple[int, int, bytes]]) -> None:
-        """Append several (term, kind, payload) from ``index`` on: all of them, or none if it raises.
+        """Append several ``(term, kind, payload)`` entries starting at ``index``: all of them, or none if it raises.
 
-        There is no limit of size: a node must write what its group has accepted, whatever its own settings are.
+        The record size limit does not apply: a node must store the entries that its group has accepted, whatever its
+        own settings are.
         """
         size = 0
         for term, kind, payload in entries:
             _check_range(group, term, index, kind)
             size += RECORD_SIZE_BYTES + len(payload)
         self._check_room(size - RECORD_SIZE_BYTES)
-        place = BUFFERED | (self._written + len(self._buffer))
+        location = BUFFERED | (self._written + len(self._buffer))
         append, buffer = self._index.append, self._buffer
         for term, kind, payload in entries:
-            append(group, term, index, len(payload), place)
+            append(group, term, index, len(payload), location)
             buffer.append(RawRecord(segments.ENTRY, group, term, index, kind, payload))
             index += 1
-            place += 1
+            location += 1
         self._buffer_size += size
 
     def truncate_suffix(self, group: int, index: int) -> None:
-        """Void the entries from ``index`` on; it is durable after the next :meth:`sync`.
+        """Discard the group's entries from ``index`` onwards. This is durable after the next :meth:`sync`.
 
-        Raises ``ValueError`` when ``index`` is below the first one, ``Unavailable`` as :meth:`append`.
+        Raises ``ValueError`` if ``index`` is below the first index, and ``Unavailable`` like :meth:`append`.
         """
         entries = self._index.groups.get(group)
         if entries is None or index >= entries.next:
             return
         if index < entries.first:
-            raise ValueError(f"group {group} begins at {entries.first}: nothing before it can be voided")
+            raise ValueError(f"group {group} begins at {entries.first}: it cannot be truncated at an earlier index")
         self._check_room(0)
         self._push(RawRecord(segments.SUFFIX, group, 0, index, 0, b""))
         self._index.drop_suffix(group, index)
         self._garbage.set()
 
     def truncate_prefix(self, group: int, index: int) -> None:
-        """Drop the entries below ``index``, as they are in a snapshot; it is durable after the next :meth:`sync`.
+        """Discard the entries below ``index``, which a snapshot covers. This is durable after the next :meth:`sync`.
 
-        An ``index`` beyond the end drops all, and the next entry is ``index``. Raises ``Unavailable`` as
-        :meth:`append`.
+        An ``index`` past the end discards all entries and becomes the index of the next entry. Raises ``Unavailable``
+        like :meth:`append`.
         """
         _check_range(group, 0, index, 0)
         entries = self._index.groups.get(group)
@@ -275,33 +282,34 @@ class Wal:
         self._garbage.set()
 
     async def sync(self) -> None:
-        """Return when all that was appended before the call is on the medium.
+        """Wait until all records appended before this call are durable.
 
-        Raises ``Unavailable`` (indefinite: it may be there or not) when the disk has failed; the node is stopping then.
+        Raises ``Unavailable`` if the disk has failed, in which case the node is stopping. The error is indefinite: the
+        records may or may not be durable.
         """
         if self._failed is not None:
             raise self._unusable(definite=False)
         if self._synced >= self.appended:
             return
-        # A future of its own, so that cancelling one caller does not affect the others.
+        # Each caller gets a separate future, so that cancelling one caller does not affect the others.
         future = self._loop.create_future()
         self.when_synced(partial(resolve, future))
         await future
 
     @property
     def appended(self) -> int:
-        """Records since the start."""
+        """The number of records appended since the log was opened."""
         return self._written + len(self._buffer)
 
     @property
     def synced(self) -> int:
-        """How many of them are on the medium."""
+        """The number of records appended since the log was opened that are now durable."""
         return self._synced
 
     def when_synced(self, tell: Told) -> None:
-        """Call ``tell`` when all records appended so far are synced.
+        """Register the callback ``tell``, to be called once all records appended so far are synced.
 
-        ``tell`` must not raise. If it always appends another record, other tasks hardly get a turn.
+        ``tell`` must not raise. If it appends another record every time, it nearly starves other tasks.
         """
         if self._failed is not None:
             self._loop.call_soon(tell, self._unusable(definite=False))
@@ -310,22 +318,24 @@ class Wal:
             self._dirty.set()
 
     def _check_room(self, length: int) -> None:
-        """Raises ``Unavailable`` when the log has failed or too much waits for the disk."""
+        """Raise ``Unavailable`` if the log has failed or the write buffer has no space for ``length`` more bytes."""
         if self._failed is not None:
             raise self._unusable()
         if self._buffer and self._buffer_size + RECORD_SIZE_BYTES + length > PENDING_SIZE_BYTES_MAX:
-            raise Unavailable(f"{self._buffer_size} bytes wait for the disk of {self._env.name}: try again later")
+            raise Unavailable(
+                f"{self._buffer_size} bytes are waiting to be written on {self._env.name}: try again later"
+            )
 
     def check_spare(self, length: int) -> None:
-        """For callers that can try again later, such as snapshots.
+        """Apply backpressure to low-priority writers that can retry later, such as snapshots.
 
-        Raises ``Unavailable`` if ``length`` more bytes would take the room of entries and votes, whose writers cannot
-        wait.
+        Raises ``Unavailable`` if ``length`` more bytes would fill more than half of the write buffer. The other half is
+        reserved for entries and votes, which cannot wait.
         """
         if self._buffer_size + length > PENDING_SIZE_BYTES_MAX // 2:
             raise Unavailable(
-                f"{self._buffer_size} bytes wait for the disk of {self._env.name}, too many for {length} more that can "
-                "wait: try again later"
+                f"{self._buffer_size} bytes are waiting to be written on {self._env.name}, too many to accept "
+                f"{length} more low-priority bytes: try again later"
             )
 
     def _push(self, record: RawRecord) -> None:
@@ -341,14 +351,14 @@ class Wal:
                 self._dirty.clear()
                 while self._buffer:
                     await self._flush()
-                self._release()  # for callers that had nothing to wait for
+                self._release()  # wake the callers whose records were already synced
                 if self._note_timer is None:
                     await self._note_synced()
-            # After a clean end, the last batch needs no check.
+            # On a clean shutdown, sync a final marker so that the last batch is not ambiguous.
             await self._note_synced()
             await self._current_file().sync()
         except Exception as error:
-            # Without a flusher the node cannot go on, whatever the reason.
+            # The node cannot continue without a flusher, whatever the error was.
             self._fail("writing the log", error)
             if not isinstance(error, OSError):
                 raise
@@ -361,26 +371,24 @@ class Wal:
                 self._waiting.popleft()[1](self._unusable(definite=False))
 
     async def _flush(self) -> None:
-        """Write the buffer as one batch, sync it and resume the waiting calls.
-
-        If the segment is full, begin the next one.
-        """
+        """Write the buffer as one batch, sync it and wake the waiting callers. Rotate the segment if it is full."""
         segment = self._current
-        # Records that are appended meanwhile follow in the buffer. Until the end, the written ones can be read there.
+        # Records appended during the write go after this batch in the buffer. The batch stays readable in the buffer
+        # until the write completes.
         records = self._taken = len(self._buffer)
         parts, size = self._encode(segment)
-        # After this batch the buffer is empty, so the present state of the groups is that of the log.
+        # This batch contains the whole buffer, so the index now describes the log as it will be after the write.
         full = segment.filled + size >= self._config.segment_size_bytes_max
         outlines = self._index.outlines() if full else []
         loop = self._loop
-        begun = loop.time()
+        started_s = loop.time()
         await self._current_file().write(parts, sync=True)
         self._settle(segment, records, size)
         self._synced = self._written
         self._synced_size = segment.size
         self._flushed_s = loop.time()
         if self._env.events.active:
-            self._env.events.publish("wal_sync", records=records, bytes=size, duration_s=self._flushed_s - begun)
+            self._env.events.publish("wal_sync", records=records, bytes=size, duration_s=self._flushed_s - started_s)
         self._release()
         if self._note_timer is None:
             self._note_timer = loop.call_at(self._flushed_s + NOTE_AFTER_S, self._on_idle)
@@ -396,7 +404,7 @@ class Wal:
             self._waiting.popleft()[1](None)
 
     def _encode(self, segment: _Segment) -> tuple[list[bytes], int]:
-        """The buffer as it will be written into the segment, and its size in bytes."""
+        """Encode the buffered records for appending to ``segment``. Return the byte strings and their total size."""
         written: list[bytes] = []
         parts: list[bytes | memoryview] = []
         begin = offset = segment.size
@@ -412,7 +420,7 @@ class Wal:
         return written, offset - begin
 
     def _settle(self, segment: _Segment, records: int, size: int) -> None:
-        """The first ``records`` of the buffer have been written: note the place of each entry."""
+        """Remove the first ``records`` records from the buffer after a write, and index their locations on disk."""
         # An entry may have been truncated while it was in the buffer.
         location = location_of(segment.head.number, segment.size)
         self._index.settle(self._buffer[:records], BUFFERED | self._written, location)
@@ -424,7 +432,7 @@ class Wal:
         self._buffer_size -= size
 
     def _on_idle(self) -> None:
-        """Write the note now, unless more was written meanwhile."""
+        """Handle the idle timer: have the flusher write a sync marker, or restart the timer after a newer write."""
         loop, due_s = self._loop, self._flushed_s + NOTE_AFTER_S
         self._note_timer = None
         if loop.time() < due_s:
@@ -433,7 +441,7 @@ class Wal:
             self._dirty.set()
 
     async def _note_synced(self) -> None:
-        """Write a note that the whole current segment is synced. The note itself need not be synced."""
+        """Write a sync marker, which records that the whole current segment is durable. The marker is not synced."""
         segment = self._current
         if self._noted or self._synced_size != segment.size:
             return
@@ -444,8 +452,8 @@ class Wal:
         self._noted = True
 
     async def _begin(self, number: int, outlines: list[RawRecord]) -> None:
-        """Create the next segment. It becomes the current one after it is synced."""
-        # Never zero: otherwise a search for the mark would stop at every empty sector.
+        """Create the next segment file and make it the current segment once it is durable."""
+        # The mark is never zero, or a search for it would stop at every empty sector.
         mark = self._env.rng.getrandbits(32) | 0x8000_0001
         head = await self._files.create(number, mark, outlines)
         self._segments[number] = _Segment(self._files.name(number), head, head.start)
@@ -455,25 +463,25 @@ class Wal:
     # reading
 
     def first_index(self, group: int) -> int:
-        """Index of the oldest entry; one above :meth:`last_index` if there is none (1 for an unused group)."""
+        """Return the group's oldest index. For an empty group this is :meth:`last_index` + 1 (1 if never used)."""
         entries = self._index.groups.get(group)
         return 1 if entries is None else entries.first
 
     def last_index(self, group: int) -> int:
-        """Index of the newest entry; one below :meth:`first_index` if there is none (0 for an unused group)."""
+        """Return the group's newest index. For an empty group this is :meth:`first_index` - 1 (0 if never used)."""
         entries = self._index.groups.get(group)
         return 0 if entries is None else entries.next - 1
 
     def groups(self) -> list[int]:
-        """The numbers of all groups that were ever used, sorted."""
+        """Return the sorted numbers of all groups that were ever used."""
         return sorted(self._index.groups)
 
     def term(self, group: int, index: int) -> int:
-        """The term of an entry, from memory. Raises ``NotFound``."""
+        """Return the term of an entry without reading the disk. Raises ``NotFound``."""
         return self._find(group, index).term(index)
 
     def entry(self, group: int, index: int) -> Record:
-        """One entry, synced or not. Raises ``NotFound``, and ``Corrupt`` when it cannot be read back."""
+        """Return one entry, whether or not it is synced. Raises ``NotFound``, or ``Corrupt`` if it is unreadable."""
         entries = self._find(group, index)
         location = entries.location(index)
         if location & BUFFERED:
@@ -482,10 +490,10 @@ class Wal:
         return self._decode(number, offset, self._read(number, offset, RECORD_SIZE_BYTES + entries.length(index)))
 
     def records(self, group: int, start: int | None = None) -> Iterator[Record]:
-        """All entries of a group in order, synced or not, from index ``start`` on.
+        """Yield a group's entries in order from index ``start``, whether or not they are synced.
 
-        The log may change between two steps: what was dropped is left out, what was appended follows. Raises
-        ``Corrupt`` as :meth:`entry`.
+        The log may change during iteration: dropped entries are skipped and newly appended ones are included. Raises
+        ``Corrupt`` like :meth:`entry`.
         """
         index = self.first_index(group) if start is None else start
         number, base, block = 0, 0, memoryview(b"")
@@ -509,13 +517,13 @@ class Wal:
                 record = record_at(head, offset, block)
                 if record is None:
                     raise self._unreadable(segment, offset)
-            _, _, term, found, kind, payload = record
-            yield Record(group, term, found, kind, bytes(payload))
+            _, _, term, record_index, kind, payload = record
+            yield Record(group, term, record_index, kind, bytes(payload))
 
     def statistics(self) -> dict[str, int]:
-        """Counters since the opening: records, bytes, syncs, copied, deleted (segments), torn_bytes.
+        """Return the log's current sizes and its counters since it was opened.
 
-        Also present sizes.
+        The counters are ``records``, ``bytes``, ``syncs``, ``copied``, ``deleted`` (segments) and ``torn_bytes``.
         """
         return {
             **self._statistics,
@@ -545,7 +553,7 @@ class Wal:
         return Record(record.group, record.term, record.index, record.kind, bytes(record.payload))
 
     def _unreadable(self, number: int, offset: int) -> Corrupt:
-        return segments.damaged(self._segments[number].name, offset, "which was good before")
+        return segments.damaged(self._segments[number].name, offset, "in a record that was valid earlier")
 
     def _read(self, number: int, offset: int, size: int) -> bytes:
         try:
@@ -568,7 +576,7 @@ class Wal:
             return  # the flusher has reported the reason
 
     def _victim(self) -> _Segment | None:
-        """The oldest segment, if it should be deleted."""
+        """Return the oldest segment if the cleaner should delete it, otherwise None."""
         oldest = next(iter(self._segments.values()))
         if oldest is self._current:
             return None
@@ -582,7 +590,7 @@ class Wal:
         number = victim.head.number
         if self._index.live.get(number):
             await self._move_entries(victim)
-        # First sync the copies, and the truncations that made the rest garbage.
+        # Before deleting the segment, sync the copied entries and the truncations that made the others garbage.
         await self.sync()
         self._index.live.pop(number, None)
         del self._segments[number]
@@ -590,14 +598,14 @@ class Wal:
         self._statistics["deleted"] += 1
 
     async def _move_entries(self, victim: _Segment) -> None:
-        number, seen, moved = victim.head.number, 0, 0
-        # A separate file handle: the others may be closed while this waits.
+        number, scanned, moved = victim.head.number, 0, 0
+        # Use a separate file handle, because cached handles may be closed while this task waits.
         with contextlib.closing(self._files.open_own(number)) as file:
             for offset, record in Scan(victim.name, victim.head, file.read, victim.size, last=False):
-                seen += 1
-                if seen % CLEAN_RECORDS_MAX == 0:
+                scanned += 1
+                if scanned % CLEAN_RECORDS_MAX == 0:
                     await asyncio.sleep(0)
-                # The cleaner has no caller to inform, so it may wait where append refuses.
+                # When the buffer is full, append raises. The cleaner has no caller to report to, so it waits instead.
                 size = RECORD_SIZE_BYTES + len(record.payload)
                 if moved + size > CLEAN_SIZE_BYTES_MAX or self._buffer_size + size > PENDING_SIZE_BYTES_MAX:
                     await self.sync()
@@ -621,7 +629,7 @@ class Wal:
 
     def _fail(self, what: str, error: Exception) -> None:
         if self._failed is None:
-            # It is not tried again, as what was not synced may be gone already.
+            # Never retry: the kernel may already have dropped the unsynced data.
             self._failed = f"{what} failed: {error}; {after_failure(error)}"
             self._env.events.publish("disk_failed", what=what, error=str(error))
             self._env.fatal(self._failed)

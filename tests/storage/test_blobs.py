@@ -411,7 +411,7 @@ def test_room_is_left_for_the_log(kit: Any, monkeypatch: pytest.MonkeyPatch) -> 
             assert all(isinstance(result, Unavailable) and result.definite for result in results if result is not True)
             assert disk.free_bytes == 2000
             assert await store.put(key_of(bytes(1000)), bytes(1000))
-            with pytest.raises(Unavailable, match="is full, but for 1000 bytes that the log may need"):
+            with pytest.raises(Unavailable, match="is full, except for 1000 bytes reserved for the log"):
                 await store.put(key_of(b"1"), b"1")
             # A small disk: a quarter of the 20,000 is left.
             monkeypatch.setattr(blobs, "LOG_ROOM_BYTES", 1 << 30)

@@ -294,7 +294,7 @@ def test_what_does_not_follow_is_named() -> None:
     others = (record(segments.OUTLINE, 258, outline), record(segments.OUTLINE, 257, outline + bytes(16)))
     for other in others:
         for oldest in (False, True):
-            with pytest.raises(ValueError, match="group 7 does not hold what its outline says"):
+            with pytest.raises(ValueError, match="group 7 does not match its outline record"):
                 log.replay(other, location_of(1, 9), oldest=oldest)
     before = log.outlines()
     log.replay(record(segments.SYNCED, 0), location_of(1, 9), oldest=False)

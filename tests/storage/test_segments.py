@@ -145,7 +145,7 @@ def test_damage_before_the_start_is_refused() -> None:
     head = Head(3, HEAD.mark, HEAD_SIZE_BYTES + RECORD_SIZE_BYTES)
     data, *_ = build([[RawRecord(segments.OUTLINE, 1, 0, 1, 0, b"")]], head)
     assert scan(data, head=head)[1].torn == 0
-    with pytest.raises(Corrupt, match="before the segment was used"):
+    with pytest.raises(Corrupt, match="when the segment was created"):
         scan(data[:-1], head=head)
 
 

@@ -123,7 +123,7 @@ def test_the_buffer_is_bounded(kit: Any, monkeypatch: pytest.MonkeyPatch) -> Non
     async def main() -> None:
         async with kit.wal(kit.disk()) as log:
             fill(log, 1, 1, size=2000)  # one always fits, or it never would
-            with pytest.raises(Unavailable, match="wait for the disk") as error:
+            with pytest.raises(Unavailable, match="are waiting to be written") as error:
                 fill(log, 1, 1)
             assert error.value.definite
             assert log.last_index(1) == 1

@@ -178,7 +178,7 @@ def test_any_prefix_of_the_last_segment_recovers_a_prefix(kit: Any, seed: int, c
                 await workload(driver, seed + 1, steps=5)
         except Corrupt as error:
             # The cut took copies of entries whose own segment is gone: no prefix of the history is left.
-            if "is nowhere" not in error.message:
+            if "was not found" not in error.message:
                 raise
 
     kit.run(main())
