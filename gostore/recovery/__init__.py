@@ -1,1 +1,4 @@
-"""Disks that were lost, replaced or copied: what keeps wrong data out, and how to go on without a majority."""
+"""Detect lost, swapped or copied data directories, and recover a cluster that has lost its quorum.
+
+The unsafe recovery from quorum loss is in :mod:`gostore.recovery.offline`.
+"""

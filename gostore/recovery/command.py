@@ -1,4 +1,4 @@
-"""``gostore recover``: finds the nodes' directories, checks that lost nodes are down, and reports to the operator."""
+"""The command ``gostore recover``: locate the data directories, check that the lost nodes are down, and recover."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from gostore.recovery import fence, offline
 from gostore.recovery.copies import adopt
 
 ALIVE_TIMEOUT_S: Final = 2.0
-"""How long a node that is declared lost may take to answer. If it does, it is not lost."""
+"""Seconds to wait for a reply from a node that was declared lost. If it replies, the recovery is refused."""
 
 
 def run(
@@ -31,10 +31,13 @@ def run(
     accept_empty_shards: bool,
     say: Callable[[str], None],
 ) -> dict[str, Any]:
-    """The figures. ``nodes``: name -> data directory of the survivors; without any they are those of the cluster in the
-    directory ``at``.
+    """Recover a cluster from quorum loss, report each step through ``say``, and return a summary.
 
-    Raises ``BadRequest`` unless it is ``unsafe``, after it has said what would be done, and as :mod:`.offline`.
+    ``nodes`` maps the name of each surviving node to its data directory. If it is empty, the nodes of the cluster in
+    the directory ``at`` are used.
+
+    Unless ``unsafe`` is set, this only reports the plan and then raises ``BadRequest``. It also raises the errors of
+    :mod:`gostore.recovery.offline`.
     """
     record = None if nodes else read_record(at)
     if record is not None:
@@ -49,7 +52,7 @@ def run(
     else:
         raise ConfigError(f"{at}: this directory holds no cluster; name the surviving nodes: --node NAME=DATA_DIR")
     if not nodes:
-        raise BadRequest("no node is left")
+        raise BadRequest("all nodes were declared lost; a recovery needs at least one surviving node")
     for name, path in nodes.items():
         if not (path / "wal").is_dir():
             raise ConfigError(f"{path}: holds no data of a node; if {name} is permanently lost, pass --lost {name}")
@@ -73,28 +76,31 @@ def run(
                 "empty": [repair.name for repair in plan.empty],
             }
 
-    figures = asyncio.run(recover())
+    summary = asyncio.run(recover())
     for path in nodes.values():
-        adopt(path)  # a directory that was copied from another machine counts as the original from now on
-    new_secret = fence.new_secret(figures["recovery"], secrets.token_hex(16))
+        adopt(path)  # treat a directory copied from another machine as the original from now on
+    new_secret = fence.new_secret(summary["recovery"], secrets.token_hex(16))
     if record is not None:
-        kept = {name: facts for name, facts in record["nodes"].items() if name not in lost}
+        remaining = {name: facts for name, facts in record["nodes"].items() if name not in lost}
         del record["version"]
-        write_record(at, {**record, "secret": new_secret, "nodes": kept}, durable=True)
-        say(f"{at} is changed: `gostore up --path {shlex.quote(str(at))}` starts {', '.join(kept)}, with a new secret.")
+        write_record(at, {**record, "secret": new_secret, "nodes": remaining}, durable=True)
+        say(
+            f"{at} is changed: `gostore up --path {shlex.quote(str(at))}` starts {', '.join(remaining)}, "
+            "with a new secret."
+        )
     else:
         say("The cluster has a NEW SECRET from now on (all nodes, all clients); the old one no longer works:")
         say(f"  {new_secret}")
-        say("Only these directories count now; put one that was copied here back on its machine before the start:")
+        say("Only these directories are valid now. If one was copied here, copy it back before starting its node:")
         for name, path in nodes.items():
             say(f"  {name}: {path}")
-        figures["secret"] = new_secret
-    say("Add nodes under new names; replication is restored by itself.")
-    return figures
+        summary["secret"] = new_secret
+    say("Add nodes under new names; replication is restored automatically.")
+    return summary
 
 
 async def _refuse_the_living(plan: offline.Plan, cluster: str, secret: str) -> None:
-    """Raises ``BadRequest`` when a node that is said to be lost answers."""
+    """Raise ``BadRequest`` if a node that was declared lost still replies to a status request."""
     addresses = {name: plan.view.members[name].address for name in plan.lost}
     host = host_for(list(addresses.values()))
     connection = Connection(client_env(), cluster=cluster, secret=secret, members=addresses, host=host)
@@ -111,12 +117,12 @@ async def _refuse_the_living(plan: offline.Plan, cluster: str, secret: str) -> N
 
 
 def _tell(plan: offline.Plan, say: Callable[[str], None]) -> None:
-    say("UNSAFE RECOVERY. What a majority has acknowledged, and those who are left do not have, is lost.")
-    say(f"left: {', '.join(plan.survivors)}; given up for good: {', '.join(plan.lost) or 'nobody'}")
+    say("UNSAFE RECOVERY. Acknowledged writes that no surviving node has will be lost.")
+    say(f"surviving: {', '.join(plan.survivors)}; permanently lost: {', '.join(plan.lost) or 'none'}")
     for repair in plan.repairs:
         say(f"  {repair}")
     if plan.healthy:
-        say(f"  not touched, as a majority is left: {', '.join(plan.healthy)}")
+        say(f"  unchanged, because a majority survives: {', '.join(plan.healthy)}")
     if plan.interrupted:
-        say(f"  the recovery {plan.interrupted} was interrupted, and is finished")
-    say("A transaction across shards may then be in one shard and not in another.")
+        say(f"  the recovery {plan.interrupted} was interrupted, and will be completed")
+    say("Afterwards, a cross-shard transaction may be applied in one shard but not in another.")

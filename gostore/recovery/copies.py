@@ -1,21 +1,22 @@
-"""A copied directory is recognised, a renamed one is not mistaken for a copy.
+"""Detect that a data directory is a copy or a restored backup, without mistaking a renamed directory for one.
 
-Nothing that is written into a directory tells it from its copy. What does is how the file system keeps it: a copied
-file has another number (inode) and a new time of its last change, which no program can set. So beside the data lies an
-empty file that is never touched, the *anchor*, and its number and time are written down. They are the same after a
-restart, after the directory was renamed, and when its disk is attached to another machine. Where either of them still
-fits it is the original: some network file systems number their files anew, and ``chown`` changes the time.
+The contents of a directory cannot distinguish it from its copy, but file system metadata can: a copied file has a
+different inode number and a new change time (ctime), which no program can set. So the directory contains an empty
+marker file that is never modified, the *anchor*, whose inode number and ctime are recorded. Both survive a restart, a
+rename of the directory, and moving the disk to another machine. The directory counts as the original if either still
+matches, because some network file systems renumber their inodes and ``chown`` changes the ctime.
 
-A file system gives the number of a removed file to the next one, so a backup that is put back may well get the old
-number. The *generation* tells the two apart: it is drawn anew whenever a number is used again. Where there is none, the
-number counts alone.
+File systems reuse the inode numbers of deleted files, so a restored backup may well get the old number. The inode
+*generation* distinguishes the two, because it changes whenever a number is reused. If the file system has no
+generations, the inode number alone is compared.
 
-Two cases are not detected, as the anchor stays: files copied over the existing ones, and a volume that is rolled back.
+Two cases are not detected, because the anchor is preserved: files copied over the existing ones, and a volume that is
+rolled back.
 
-*A node's directory* that is a copy does not start (:func:`refuse_copy`): the original may run, under the same name, or
-has run since, and what it promised then is missing here. That is also true of a backup that was put back.
+A node refuses to start from a copy of its directory (:func:`refuse_copy`). The original may be running under the same
+name, or may have cast votes and acknowledged writes that the copy lacks. The same applies to a restored backup.
 
-*A cluster's directory* may be copied as a whole: see ``gostore.launch.copies``.
+The directory of a whole cluster may be copied: see :mod:`gostore.launch.copies`.
 """
 
 from __future__ import annotations
@@ -31,28 +32,31 @@ from gostore.env import sync_directory
 
 ANCHOR: Final = "anchor"
 PLACE: Final = "place"
-"""The file in a node's directory that holds the place of its anchor."""
+"""Name of the file in a node's data directory that records the anchor file's inode number, ctime and generation."""
 
 Place = list[int]
-"""Number, time of the last change, and generation of an anchor (0: unknown). Earlier releases wrote the first two."""
+"""The identity of an anchor file: ``[inode number, ctime in ns, inode generation]``, with generation 0 if unknown.
+
+Earlier releases wrote only the first two.
+"""
 
 _GET_GENERATION: Final = 0x80087601
-"""``FS_IOC_GETVERSION`` of Linux, on machines of 64 bits."""
+"""The request number of Linux's ``FS_IOC_GETVERSION`` ioctl on 64-bit machines, which reads an inode's generation."""
 
 
 def place_of(root: Path) -> Place:
-    """Where the anchor of this directory is; it is made when there is none."""
+    """Return the inode number, ctime and generation of the anchor file in ``root``, creating the file if necessary."""
     anchor = root / ANCHOR
     try:
         os.close(os.open(anchor, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
     except FileExistsError:
         pass
-    found = anchor.stat()
-    return [found.st_ino, found.st_ctime_ns, _generation(anchor)]
+    status = anchor.stat()
+    return [status.st_ino, status.st_ctime_ns, _generation(anchor)]
 
 
 def _generation(file: Path) -> int:
-    """0 where the system or the file system tells none."""
+    """Return the inode generation of ``file``, or 0 if the operating system or file system does not provide one."""
     if sys.platform != "linux":
         return 0
     import fcntl
@@ -67,7 +71,10 @@ def _generation(file: Path) -> int:
 
 
 def is_copy(root: Path, known: object) -> bool:
-    """Whether this directory is a copy of the one whose place is ``known``. What is unknown (None) is no copy."""
+    """Return whether ``root`` is a copy of the directory whose anchor identity was recorded as ``known``.
+
+    Returns False if no valid identity was recorded (for example, if ``known`` is None).
+    """
     if not (isinstance(known, list) and len(known) in (2, 3)):
         return False
     inode, changed_ns, generation = place_of(root)
@@ -77,30 +84,30 @@ def is_copy(root: Path, known: object) -> bool:
 
 
 def refuse_copy(root: Path) -> None:
-    """Mark a node's data directory as the original, or find out that it is none.
-
-    Raises :class:`ConfigError`, which says what to do.
-    """
+    """Raise :class:`ConfigError` if the data directory ``root`` is a copy; otherwise record it as the original."""
     file = root / PLACE
     try:
         known = json.loads(file.read_text(encoding="ascii")) if file.exists() else None
     except ValueError:
-        known = None  # cut short by a power cut, before the node had started for the first time
+        known = None  # truncated by a power failure before the node's first start
     if is_copy(root, known):
         raise ConfigError(
-            f"data_dir = {str(root)!r}: is a copy or a restored backup of a node's directory: what the node "
-            "promised since then is missing. Empty the directory and start the node again: the other nodes "
+            f"data_dir = {str(root)!r}: is a copy or a restored backup of a node's directory, so it lacks the node's "
+            "later votes and writes. Empty the directory and start the node again: the other nodes "
             "refill it. But keep the data if the others have none. If it was only moved here and the original will "
             "never run again, or all nodes were restored from backups that were made while the whole cluster was "
             f"stopped, delete {file} and start the node again"
         )
-    if known != (place := place_of(root)):
-        # Also when a part of it has changed: the next change may be that of the other part.
-        _write_durably(file, json.dumps(place))
+    if known != (identity := place_of(root)):
+        # Also rewrite the record if only the inode or only the ctime has changed: the other may change next.
+        _write_durably(file, json.dumps(identity))
 
 
 def _write_durably(file: Path, text: str) -> None:
-    """As a whole, and behind the anchor, of which a power cut must not leave less than of this."""
+    """Replace ``file`` with ``text`` atomically and durably.
+
+    Call this after creating the anchor, so that a power failure cannot preserve this file but lose the anchor.
+    """
     draft = file.with_suffix(".tmp")
     with draft.open("w", encoding="ascii") as out:
         out.write(text)
@@ -111,9 +118,9 @@ def _write_durably(file: Path, text: str) -> None:
 
 
 def adopt(root: Path) -> None:
-    """This copy of a node's directory is an original from now on: where it is started next, it belongs.
+    """Accept a copied data directory as an original: its next start records its new identity.
 
-    It was copied together with its whole cluster, or a recovery has made it the one that counts.
+    Use this if the directory was copied with its whole cluster, or if a recovery has made it authoritative.
     """
     file = root / PLACE
     if file.exists():

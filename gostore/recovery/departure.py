@@ -1,9 +1,11 @@
-"""Keeps permanently removed nodes from starting again with their cluster.
+"""A marker file that prevents a permanently removed node from restarting and rejoining its cluster.
 
-The node writes a mark into its data directory before it ends; if it does not run, the command that removes it does.
-A process manager starts it again all the same, for example when its machine boots: then it ends, and says why. Who adds
-a node on purpose gets a new one: what the removed one had is set aside. A directory that was removed from elsewhere has
-no mark; its cluster refuses it, as it knows the disk of each member that has left.
+The node writes the marker into its data directory before it exits. If it is not running, the command that removes it
+writes the marker. A process manager may restart the node anyway, for example at boot; the node then exits with an
+explanation. Adding a node deliberately creates a new one, and the removed node's files are moved aside.
+
+The directory of a node that was removed from another machine has no marker. The cluster still rejects it, because it
+knows the disk ID of every member that has left.
 """
 
 from __future__ import annotations
@@ -15,11 +17,15 @@ from typing import Final
 from gostore.core.errors import ConfigError
 
 LEFT: Final = "left"
-"""The empty file that marks the directory of a removed node."""
+"""Name of the empty marker file in the data directory of a node that was removed from its cluster."""
 
 
 def mark_left(data_dir: Path) -> None:
-    """Its directory may be lost, which must not bring it back either; that of its cluster is there, or elsewhere."""
+    """Write the marker file that identifies ``data_dir`` as the directory of a removed node.
+
+    A lost directory is recreated, so that losing it does not bring the node back. If the parent (cluster) directory
+    does not exist on this machine, nothing is written.
+    """
     if data_dir.parent.is_dir():
         data_dir.mkdir(mode=0o700, exist_ok=True)
         (data_dir / LEFT).touch(mode=0o600)
@@ -30,20 +36,21 @@ def has_left(data_dir: Path) -> bool:
 
 
 def how_to_return(name: str) -> str:
-    """For a node that was removed and is started again."""
+    """Return the message that tells the operator how a removed node can join its cluster again."""
     return f"{name} was removed from its cluster. To let it join again, start it with an empty data directory"
 
 
 def refuse_removed(name: str, data_dir: Path) -> None:
-    """Raises :class:`ConfigError` for the directory of a removed node."""
+    """Raise :class:`ConfigError` if ``data_dir`` belongs to a node that was removed from its cluster."""
     if has_left(data_dir):
         raise ConfigError(f"data_dir = {str(data_dir)!r}: {how_to_return(name)}")
 
 
 def set_aside(data_dir: Path) -> Path | None:
-    """Make room for a new node where a removed one was; returns where the files of that one are now, if there were any.
+    """Move a removed node's files out of ``data_dir``, so that a new node can use it.
 
-    Raises :class:`ConfigError` if they cannot be moved.
+    Returns their new directory, or None if there was nothing to move. Raises :class:`ConfigError` if they cannot be
+    moved.
     """
     if not has_left(data_dir):
         return None
@@ -51,11 +58,11 @@ def set_aside(data_dir: Path) -> Path | None:
         (data_dir / LEFT).unlink()
         return None
     names = (data_dir.with_name(f"{data_dir.name}.removed{number or ''}") for number in itertools.count())
-    place = next(name for name in names if not name.exists())
+    destination = next(name for name in names if not name.exists())
     try:
-        data_dir.rename(place)
-    except OSError as error:  # it may be the root of a file system
+        data_dir.rename(destination)
+    except OSError as error:  # for example, the directory may be a mount point
         raise ConfigError(
             f"data_dir = {str(data_dir)!r}: a removed node was here; empty it ({error.strerror})"
         ) from None
-    return place
+    return destination

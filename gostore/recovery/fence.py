@@ -1,13 +1,15 @@
-"""Separates the nodes that took part in a recovery from a lost majority from all others.
+"""Fencing after a quorum-loss recovery: isolates the nodes that took part in the recovery from those that did not.
 
-After an unsafe recovery (:mod:`.offline`) a single replica decides where a majority had to. If the others came
-back, with their logs and votes, they could be that majority again, without it: two leaders, two histories. So the
-recovery makes a *new secret*, which no packet of theirs carries: neither side can read the other's. An old data
-directory does not start with the new secret either: the secret names the recovery it belongs to, and a data
-directory that was in use has to name the same one, in the file ``recovered``. A new node has an empty one and takes it
-over from its secret.
+After an unsafe recovery (:mod:`gostore.recovery.offline`), a single replica decides for a group in place of a majority.
+If the lost nodes returned with their logs and votes, they could form a majority without it, which would give two
+leaders and two histories (split brain). The recovery therefore creates a *new cluster secret*, so that neither side can
+read the other's packets.
 
-Without a recovery there is neither a file nor such a secret, and nothing happens here.
+An old data directory cannot start with the new secret either. The secret contains the ID of its recovery, and a used
+data directory must have the same ID in its file ``recovered``. A new node, whose directory is empty, takes the ID from
+its secret.
+
+A cluster that was never recovered has neither this file nor such a secret, and the check does nothing.
 """
 
 from __future__ import annotations
@@ -24,14 +26,18 @@ from gostore.env import Env
 FILE: Final = "recovered"
 FORMAT_VERSION: Final = 1
 USED: Final = ("incarnation", "wal")
-"""A data directory with one of these was in use."""
+"""Names of directory entries that show that a node has already used a data directory."""
 
 _SECRET: Final = re.compile(r"recovered-([0-9a-f]{16})-[0-9a-f]{32}")
 
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """``id`` of the recovery; ``groups`` in which it let one replica decide, and whom it took for ``lost``."""
+    """The record of a quorum-loss recovery, stored in the data directory of each node that may run after it.
+
+    ``id`` identifies the recovery, ``groups`` names the groups that it reduced to one voter, and ``lost`` names the
+    nodes that it declared lost.
+    """
 
     id: str
     groups: tuple[str, ...] = ()
@@ -43,18 +49,21 @@ def new_id(rng: Rng) -> str:
 
 
 def new_secret(identity: str, token: str) -> str:
-    """A secret for a cluster that went through this recovery. ``token``: 32 hexadecimal digits, not to be guessed."""
+    """Return the cluster secret to use after the recovery ``identity``. ``token`` is 32 unguessable hex digits."""
     return f"recovered-{identity}-{token}"
 
 
 def id_of(secret: str) -> str | None:
-    """The recovery that a secret names."""
+    """Return the recovery ID contained in a cluster secret, or None if the secret does not come from a recovery."""
     match = _SECRET.fullmatch(secret)
     return match[1] if match else None
 
 
 def read(disk: Disk) -> Fence | None:
-    """The fence of a data directory. Raises ``Corrupt``, and ``NotSupported`` for another format version."""
+    """Return the fence stored in a data directory, or None if it has none.
+
+    Raises ``Corrupt``, or ``NotSupported`` for another format version.
+    """
     if not disk.exists(FILE):
         return None
     try:
@@ -72,7 +81,7 @@ def read(disk: Disk) -> Fence | None:
 
 
 async def write(env: Env, fence: Fence) -> None:
-    """Durable at return. Raises ``Unavailable`` when the disk fails."""
+    """Write ``fence`` to the node's data directory atomically and durably. Raises ``Unavailable`` if the disk fails."""
     temporary = f"{FILE}.tmp"
     try:
         file = env.disk.open(temporary, create=True)
@@ -89,24 +98,25 @@ async def write(env: Env, fence: Fence) -> None:
 
 
 async def pass_fence(env: Env, secret: str) -> Fence | None:
-    """The fence of this node's data directory, if it has one, before anything of it is used.
+    """Check that the data directory and ``secret`` belong to the same recovery, and return the fence, if any.
 
-    Raises ``ConfigError`` when directory and secret are not of the same recovery, and as :func:`read`.
+    Call this before using any data in the directory. An unused directory gets the fence that the secret names. Raises
+    ``ConfigError`` on a mismatch, and the errors of :func:`read`.
     """
-    wanted, found = id_of(secret), read(env.disk)
-    if found is None and wanted is not None:
+    wanted, stored = id_of(secret), read(env.disk)
+    if stored is None and wanted is not None:
         if any(env.disk.exists(name) for name in USED):
             raise ConfigError(
                 f"the data of {env.name} are from before the recovery {wanted} from a lost majority, which continued "
                 "without them, and may contradict the cluster's data. If the recovery was given a copy of this "
                 "directory, put that copy in its place; otherwise start with an empty data_dir, under another name"
             )
-        found = Fence(wanted)
-        await write(env, found)
-    if found is not None and found.id != wanted:
+        stored = Fence(wanted)
+        await write(env, stored)
+    if stored is not None and stored.id != wanted:
         raise ConfigError(
-            f"the data of {env.name} are from after the recovery {found.id} from a lost majority, but the "
+            f"the data of {env.name} are from after the recovery {stored.id} from a lost majority, but the "
             f"secret is from {'the recovery ' + wanted if wanted else 'before it'}: set the secret that "
-            f"`gostore recover` printed; a new one must be recovered-{found.id}- and 32 new hexadecimal digits"
+            f"`gostore recover` printed; a new one must be recovered-{stored.id}- and 32 new hexadecimal digits"
         )
-    return found
+    return stored

@@ -1,17 +1,20 @@
-"""Converts what earlier releases stored with the policy ``primary_backup`` into groups of Raft.
+"""Migrate shards that earlier releases stored with the ``primary_backup`` policy to Raft groups.
 
-In these releases, the policy had logs of its own. Each member of a shard's configuration has every acknowledged write,
-so one of them is enough: the one with the longest log among the members of the newest configuration. Its log becomes
-that of a Raft group in which it votes alone. When the cluster runs, the group moves to the nodes that the ring names.
-For this, the directories of all nodes are needed, and no node may run. If some are lost, a majority of the newest
-configuration must be there: a later one, which nobody here knows of, would have needed one of them.
+In those releases, the policy had its own log format. Every member of a shard's configuration has all acknowledged
+writes, so one member is enough: the one with the longest log in the newest configuration. Its log becomes the log of a
+Raft group in which it is the only voter. Once the cluster runs, the group moves to the nodes that the ring assigns.
 
-``gs.launch`` and ``gostore up`` do this by themselves. For nodes that are started one by one::
+The migration needs the directories of all nodes, and no node may be running. If some directories are lost, a majority
+of the newest known configuration must be present. That rules out an unknown later configuration, which would have
+needed one of these nodes.
+
+``gs.launch`` and ``gostore up`` migrate automatically. For nodes that are started individually, run::
 
     python -m gostore.recovery.former n1=DATA_DIR n2=DATA_DIR n3=DATA_DIR
 
-The records of a shard, in the order in which they were written: ``ENTRY`` (index, kind, payload), ``TRUNCATE`` (all
-entries from an index on are void), ``PROMISE`` (of no use here), and for a snapshot ``BEGIN``, ``PIECE`` and ``END``.
+A shard's legacy log has these records, in the order in which they were written: ``ENTRY`` (index, kind, payload),
+``TRUNCATE`` (discards all entries from an index onwards), ``PROMISE`` (ignored here), and ``BEGIN``, ``PIECE`` and
+``END`` for a snapshot.
 """
 
 from __future__ import annotations
@@ -43,20 +46,20 @@ from gostore.storage import Wal
 ENTRY, TRUNCATE, PROMISE, BEGIN, PIECE, END = range(6)
 
 HEAD_FIELDS: Final = 4
-"""Of a ``BEGIN``. A later format would have more of them."""
+"""Number of fields in the ``BEGIN`` record of a legacy snapshot. A later format would have more."""
 
 BATCH_ENTRIES: Final = 256
-"""Written between two syncs."""
+"""Number of migrated log entries that are written between two syncs."""
 
 _INDEX: Final = struct.Struct("<Q")
 _ENTRY: Final = struct.Struct("<QB")
 
 
 class FormerLog:
-    """What one node had of a shard: a snapshot up to ``start``, and the entries behind it.
+    """One node's log of a shard in the legacy ``primary_backup`` format: a snapshot up to ``start``, and later entries.
 
-    ``members``: those of its latest configuration, and ``version`` (generation, index) of that. Raises ``Corrupt``, and
-    ``NotSupported`` for another format.
+    ``members`` lists the members of its latest configuration, and ``version`` is that configuration's
+    ``(generation, index)``. The constructor raises ``Corrupt``, or ``NotSupported`` for another format.
     """
 
     def __init__(self, wal: Wal, group: int) -> None:
@@ -71,7 +74,7 @@ class FormerLog:
         for record in wal.records(group):
             self._take(record.kind, record.term, record.payload)
         if not self._whole:
-            raise Corrupt(f"group {group}: it begins with a snapshot that has no end")
+            raise Corrupt(f"group {group}: its log begins with an incomplete snapshot")
         configurations = [entry for entry in self.entries if entry.kind != COMMAND]
         if configurations:
             latest = configurations[-1]
@@ -88,7 +91,7 @@ class FormerLog:
             index, entry_kind = _ENTRY.unpack_from(payload)
             if index > self.last.index + 1:
                 raise Corrupt(f"group {self._group}: entry {index} follows {self.last.index}")
-            if index > self.last.index:  # a snapshot is followed by copies of the entries behind it
+            if index > self.last.index:  # a snapshot is followed by duplicates of the entries after it
                 self.entries.append(LogEntry(term, index, entry_kind, payload[_ENTRY.size :]))
         elif kind == TRUNCATE:
             self.entries = [entry for entry in self.entries if entry.index < _INDEX.unpack(payload)[0]]
@@ -98,7 +101,7 @@ class FormerLog:
                 raise NotSupported(f"the log of group {self._group} has another format: run the release that wrote it")
             index, term, known, reset = head
             self._open, self._coming = (Point(index, term), known, reset), []
-            if self._at_front and not reset:  # what was before is dropped, so this snapshot is needed
+            if self._at_front and not reset:  # the earlier records were dropped, so this snapshot is required
                 self.start, self._whole = Point(index, term), False
         elif kind == PIECE:
             self._coming.append(payload)
@@ -110,9 +113,10 @@ class FormerLog:
 
 
 async def convert(places: Mapping[str, Path], storage: StorageConfig) -> int:
-    """Convert the shards of all nodes (name -> data directory) that do not run. Returns how many there were.
+    """Migrate all legacy shards of stopped nodes to Raft groups, and return the number of shards.
 
-    An interrupted conversion is done again. Raises ``ConfigError`` when a directory is missing that is needed.
+    ``places`` maps node names to data directories. An interrupted migration can be run again. Raises ``ConfigError`` if
+    a required directory is missing.
     """
     used = {name: path for name, path in places.items() if (path / "wal").is_dir()}
     async with stopped_nodes(used, storage) as (envs, wals):
@@ -132,14 +136,14 @@ async def _convert(group: int, envs: Iterable[Env], wals: Mapping[str, Wal]) -> 
             f"shard {shard} was held by {', '.join(members)}: the directories of at least {needed} of them are needed"
         )
     best = max((name for name in members if name in logs), key=lambda name: logs[name].last[::-1], default=None)
-    for env in envs if members else ():  # without any, the shard has never begun
+    for env in envs if members else ():  # a shard without members was never initialized
         journal = ReplicaJournal(wals[env.name], GROUPS_FROM + shard)
         if journal.empty:
-            journal.found(NOBODY)  # a group that has begun is founded by nobody else
+            journal.found(NOBODY)  # mark the group as created, so that no other node bootstraps it
         if env.name == best:
             await _write(journal, wals[best], logs[best], Configuration((replica_of(best, mark_of_disk(env)),)))
         await wals[env.name].sync()
-    # Its own log goes last: until then, the same is done again after an interruption.
+    # Delete the chosen node's legacy log last: until then, a rerun after an interruption makes the same choice.
     for name in sorted(logs, key=lambda name: name == best):
         wals[name].truncate_prefix(group, wals[name].last_index(group) + 1)
         await wals[name].sync()
@@ -161,5 +165,5 @@ async def _write(journal: ReplicaJournal, wal: Wal, log: FormerLog, only: Config
 
 
 if __name__ == "__main__":
-    found = {name: Path(path) for name, _, path in (argument.partition("=") for argument in sys.argv[1:])}
-    print(f"{asyncio.run(convert(found, StorageConfig()))} shards converted")
+    data_dirs = {name: Path(path) for name, _, path in (argument.partition("=") for argument in sys.argv[1:])}
+    print(f"{asyncio.run(convert(data_dirs, StorageConfig()))} shards converted")

@@ -1,26 +1,27 @@
-"""Going on after a majority is lost for good. UNSAFE: it gives up what makes a write safe.
+"""Offline recovery from permanent quorum loss. UNSAFE: acknowledged writes may be lost.
 
 Theory of operation
 ===================
-A group whose majority is gone cannot decide anything, and rightly so: the survivors cannot know what the others have
-acknowledged. If they will never come back, an operator may decide that what is left is the truth. That is done offline,
-on the data directories of all nodes that survived, while none of them runs:
 
-1. For each group (the masters' and the shards'), the survivor with the most advanced log (greatest last term, then
-   index) is found. By the log matching property and leader completeness it has everything that any other survivor knows
-   to be committed; what the lost majority has acknowledged beyond that is gone, and its amount is unknown.
-2. A group of which a majority of the voters survives is not touched.
-3. Otherwise a configuration with that survivor as its only voter is appended to its log, in a term far above all that
-   were seen. When the node starts it is elected by itself, everything in its log is committed, and the moving of
-   replicas goes on from there (etcd's ``--force-new-cluster`` and CockroachDB's ``debug recover`` do likewise).
-4. The masters' group begins with the newest view that any survivor has, in which the lost nodes have left.
-5. A shard of which no survivor holds anything is lost as a whole. Only on explicit demand it begins again, empty.
+A Raft group that has lost its majority cannot commit anything, and rightly so: the survivors cannot know which writes
+the others acknowledged. If the lost nodes will never return, an operator may declare the surviving data authoritative.
+The recovery works on the data directories of all surviving nodes while none of them is running:
 
-Why the lost nodes cannot return and form a majority again: the recovery makes a new secret, and marks the data
-directories that took part (:mod:`.fence`). Packets with the old secret are dropped, and an old data directory does not
-start with the new one.
+1. For each group (the masters' and each shard's), find the survivor with the most up-to-date log (highest last term,
+   then index). By the log matching and leader completeness properties, it has every entry that any survivor knows to be
+   committed. Any further entries that the lost majority acknowledged are gone, and their number is unknown.
+2. Leave a group unchanged if a majority of its voters survives.
+3. Otherwise, append a configuration with that survivor as the only voter to its log, in a term far above all known
+   terms. When the node starts, it elects itself and commits its whole log, and replicas are then rebalanced as usual
+   (like etcd's ``--force-new-cluster`` and CockroachDB's ``debug recover``).
+4. Restart the masters' group from the newest view of any survivor, with the lost nodes marked as having left.
+5. A shard of which no survivor has any data is lost entirely. It restarts empty only if the operator accepts that.
 
-:func:`examine` changes nothing but what opening a log changes; :func:`perform` is done again after an interruption.
+The lost nodes cannot return and form a majority again, because the recovery creates a new secret and marks the data
+directories that took part (:mod:`gostore.recovery.fence`). Packets with the old secret are dropped, and an old data
+directory cannot start with the new secret.
+
+:func:`examine` changes nothing beyond opening the logs. :func:`perform` can be run again after an interruption.
 """
 
 from __future__ import annotations
@@ -51,16 +52,19 @@ from gostore.services.db.service import FORMER_GROUPS, LOGS_FROM, holds
 from gostore.storage import Wal
 
 TERMS_JUMP: Final = 1_000_000
-"""The term of the new configuration is so much above all that any survivor has seen."""
+"""Amount by which a recovered group's new Raft term exceeds the highest term that any survivor has seen."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """What one survivor has of one group, by its name there (``gostore.cluster.replica_of``). ``configuration``: of
-    ``NOBODY`` if it knows nothing of the group yet.
+    """The Raft state of one surviving replica of one group, as read from its log.
 
-    ``votes``: whether its vote would count, if it has one: also with an empty log, for that it has promised nothing to
-    anybody; but not while it holds less than it had before it forgot its log (see ``Group.clear``).
+    ``replica`` is its name in the group (see :func:`gostore.cluster.replica_of`). ``configuration`` is ``NOBODY`` if
+    the replica knows nothing about the group yet.
+
+    ``votes`` is whether its vote would count, provided that it is a voter. This is true even with an empty log, because
+    it has then promised nothing. It is false while a replica that cleared its log has not caught up with its previous
+    position (see ``Group.clear``).
     """
 
     replica: str
@@ -72,9 +76,10 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """A group that lost its majority: ``survivor`` (None: no survivor has anything of it) becomes its only voter.
+    """The planned recovery of one group that has lost its majority: ``survivor`` becomes its only voter.
 
-    ``lost``: voters that are gone; ``voters``: all there were. ``last``: the last entry that is kept.
+    ``survivor`` is None if no surviving node has data of the group. ``voters`` lists all previous voters, and ``lost``
+    those that are gone. ``last`` is the last entry that is kept, and ``term`` is the new term.
     """
 
     number: int
@@ -87,19 +92,23 @@ class Repair:
 
     def __str__(self) -> str:
         if self.survivor is None and self.number == MASTERS_GROUP:
-            return f"{self.name}: NONE OF THEM IS LEFT; the newest view that anybody else has will count"
+            return f"{self.name}: NO MASTER SURVIVES; the newest view of any surviving node will be used"
         if self.survivor is None:
-            return f"{self.name}: NOTHING OF IT IS LEFT; everything in it is lost"
+            return f"{self.name}: NO REPLICA SURVIVES; all its data is lost"
         return (
-            f"{self.name}: of {', '.join(self.voters)} only {self.survivor} will decide. Its log ends with entry "
-            f"{self.last.index}, of which it cannot know whether it was acknowledged: it will count. Whatever "
-            f"{', '.join(self.lost)} acknowledged after it IS LOST"
+            f"{self.name}: {self.survivor} will be the only voter (previously {', '.join(self.voters)}). Its log will "
+            f"be committed up to its last entry, {self.last.index}, which may not have been acknowledged. Every later "
+            f"write that {', '.join(self.lost)} acknowledged IS LOST"
         )
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """``view``: the newest that any survivor has. ``healthy``: groups that still have their majority."""
+    """The plan of a quorum-loss recovery: which groups must be repaired, and from which surviving nodes.
+
+    ``view`` is the newest view of any survivor. ``healthy`` names the groups that still have a majority.
+    ``interrupted`` is the ID of an unfinished earlier recovery, if there is one.
+    """
 
     view: View
     survivors: tuple[str, ...]
@@ -110,13 +119,16 @@ class Plan:
 
     @property
     def empty(self) -> tuple[Repair, ...]:
-        """Groups of which no survivor has any data."""
+        """The repairs of shards of which no surviving node has any data."""
         return tuple(repair for repair in self.repairs if repair.survivor is None and repair.number != MASTERS_GROUP)
 
 
 @asynccontextmanager
 async def opened(envs: Iterable[Env], storage: StorageConfig) -> AsyncIterator[dict[str, Wal]]:
-    """The logs of nodes that do not run, by name. Raises what opening a log raises, and ``ConfigError``."""
+    """Open the write-ahead logs of stopped nodes, yield them by node name, and close them on exit.
+
+    Raises ``ConfigError`` if a directory has no log, and the errors of :meth:`Wal.open`.
+    """
     wals: dict[str, Wal] = {}
     try:
         for env in envs:
@@ -133,9 +145,10 @@ async def opened(envs: Iterable[Env], storage: StorageConfig) -> AsyncIterator[d
 async def stopped_nodes(
     places: Mapping[str, Path], storage: StorageConfig
 ) -> AsyncIterator[tuple[dict[str, Env], dict[str, Wal]]]:
-    """The environments and logs of nodes that do not run, by name. ``places``: name -> data directory, with a log.
+    """Open the data directories of stopped nodes, and yield their environments and logs by node name.
 
-    Raises what opening a log raises, and ``ConfigError`` if a node runs.
+    ``places`` maps node names to data directories, each of which must contain a log. Raises ``ConfigError`` if a node
+    is running, and the errors of :meth:`Wal.open`.
     """
     envs: dict[str, Env] = {}
     try:
@@ -152,10 +165,11 @@ async def stopped_nodes(
 async def examine(
     envs: Mapping[str, Env], wals: Mapping[str, Wal], lost: Sequence[str], *, cluster: str, secret: str
 ) -> Plan:
-    """What is lost, and what a recovery would do. ``secret``: that with which the cluster ran last.
+    """Inspect the survivors' logs and return the recovery plan, without applying it.
 
-    Raises ``BadRequest`` when there is nothing to recover, or a voter is neither given nor said to be lost;
-    ``NotSupported`` for a cluster of another replication policy.
+    ``secret`` is the secret with which the cluster last ran. Raises ``BadRequest`` if there is nothing to recover, or
+    if a voter is neither among the survivors nor declared lost. Raises ``NotSupported`` if the cluster uses a
+    replication policy other than Raft.
     """
     if both := [name for name in lost if name in wals]:
         raise BadRequest(f"{both[0]} is named as lost, but its data directory is given: leave out one of the two")
@@ -171,29 +185,30 @@ async def examine(
     members = tuple(name for name, member in view.members.items() if member.state is not NodeState.LEFT)
     repairs, healthy = [], []
     for number, group, founders in _groups(view):
-        asked = [_standing(_replica(envs[name]), wal, number, founders) for name, wal in wals.items()]
-        standings = [found for found in asked if found is not None]
+        candidates = [_standing(_replica(envs[name]), wal, number, founders) for name, wal in wals.items()]
+        standings = [standing for standing in candidates if standing is not None]
         repair = _judge(number, group, founders, members, standings, tuple(wals), tuple(lost))
         if repair is None:
             healthy.append(group)
         else:
             repairs.append(repair)
     fences = [mark for env in envs.values() if (mark := fence.read(env.disk)) is not None]
-    begun = [one.id for one in fences if one.id != fence.id_of(secret)]
-    if not repairs and not begun:
+    unfinished = [stored.id for stored in fences if stored.id != fence.id_of(secret)]
+    if not repairs and not unfinished:
         raise BadRequest(
             f"every group has a majority among {', '.join(wals)}: there is nothing to recover. Start these "
             "nodes, and the cluster replaces the others automatically"
         )
-    return Plan(view, tuple(wals), tuple(lost), tuple(repairs), tuple(healthy), begun[-1] if begun else None)
+    return Plan(view, tuple(wals), tuple(lost), tuple(repairs), tuple(healthy), unfinished[-1] if unfinished else None)
 
 
 async def perform(
     plan: Plan, envs: Mapping[str, Env], wals: Mapping[str, Wal], *, accept_empty_shards: bool = False
 ) -> str:
-    """Do it; returns the number of the recovery, of which the cluster's new secret is made (:mod:`.fence`).
+    """Apply a recovery plan to the survivors' logs, and return the recovery's ID.
 
-    Raises ``BadRequest`` when whole shards are lost and that was not accepted.
+    The cluster's new secret is derived from this ID (:mod:`gostore.recovery.fence`). Raises ``BadRequest`` if whole
+    shards are lost and ``accept_empty_shards`` is not set.
     """
     if plan.empty and not accept_empty_shards:
         names = ", ".join(repair.name for repair in plan.empty)
@@ -204,7 +219,8 @@ async def perform(
     groups = tuple(repair.name for repair in plan.repairs)
     for name in plan.survivors:
         before = fence.read(envs[name].disk)
-        if before is not None and before.id == identity:  # an interrupted recovery: keep the groups that it has changed
+        # resuming an interrupted recovery: keep the groups that it changed
+        if before is not None and before.id == identity:
             groups = tuple(dict.fromkeys((*before.groups, *groups)))
         await fence.write(envs[name], fence.Fence(identity, groups, plan.lost))
     for number, repair in enumerate(plan.repairs):
@@ -223,7 +239,7 @@ async def perform(
 
 
 def _refuse_other_policies(wals: Mapping[str, Wal], shards: int) -> None:
-    """Raises ``NotSupported``. Their nodes would not start with the groups of raft that a recovery writes."""
+    """Raise ``NotSupported`` unless the nodes replicate with Raft. Other policies cannot use recovered groups."""
     advice = "which has no majorities to lose: bring the lost nodes back, or restore a backup into a new cluster"
     for name, wal in wals.items():
         if any(holds(wal, group) for group in FORMER_GROUPS):
@@ -231,7 +247,7 @@ def _refuse_other_policies(wals: Mapping[str, Wal], shards: int) -> None:
         for policy, first in LOGS_FROM.items():
             if first != GROUPS_FROM and any(wal.last_index(first + shard) for shard in range(shards)):
                 raise NotSupported(f"{name} has db.replication = {policy!r}, {advice}")
-    # Of raft each node has the beginning of each group, though it holds none of the shards.
+    # With Raft, every node has the initial record of every group, even if it holds no shard.
     if not any(wal.last_index(GROUPS_FROM + shard) for wal in wals.values() for shard in range(shards)):
         raise NotSupported(f"{', '.join(wals)} have another db.replication than 'raft', {advice}")
 
@@ -241,7 +257,7 @@ def _replica(env: Env) -> str:
 
 
 def _groups(view: View) -> list[tuple[int, str, tuple[str, ...]]]:
-    """(number, name, founders); the founders of the masters' group are not known any more."""
+    """Return ``(number, name, initial members)`` for every Raft group. The masters' initial members are unknown."""
     return [
         (MASTERS_GROUP, "masters", ()),
         *((GROUPS_FROM + shard, f"shard {shard}", founders) for shard, founders in enumerate(view.founders)),
@@ -249,10 +265,13 @@ def _groups(view: View) -> list[tuple[int, str, tuple[str, ...]]]:
 
 
 def _standing(replica: str, wal: Wal, number: int, founders: tuple[str, ...]) -> Standing | None:
-    """None for a group of which this node has no record."""
+    """Read a replica's Raft state for the group ``number`` from its log.
+
+    Returns None if the node has no records of the group and is not one of its initial members.
+    """
     if not wal.last_index(number):
-        # A founder that has not begun yet. Who came later was asked for its vote only when it had records of the group,
-        # so it has lost them.
+        # An initial member without records has not started the group yet. A member that joined later became a voter
+        # only after it had records of the group, so it must have lost them.
         return Standing(replica, 0, ORIGIN, NOBODY, votes=True) if replica in founders else None
     journal = ReplicaJournal(wal, number)
     restored = journal.restored()
@@ -263,7 +282,7 @@ def _standing(replica: str, wal: Wal, number: int, founders: tuple[str, ...]) ->
 
 
 def _age(point: Point) -> tuple[int, int]:
-    """Sort key of points: the log with the greater last point is more complete."""
+    """Return a sort key for a log position: the log whose last position has the greater key is more up to date."""
     return point.term, point.index
 
 
@@ -276,14 +295,19 @@ def _judge(
     survivors: tuple[str, ...],
     lost: tuple[str, ...],
 ) -> Repair | None:
-    """None when a majority survives. ``members``: of the cluster. Raises ``BadRequest``."""
+    """Plan the repair of one group, or return None if a majority of its voters survives.
+
+    ``members`` lists the members of the cluster. Raises ``BadRequest`` if a relevant node is neither a survivor nor
+    declared lost.
+    """
     term = max((standing.term for standing in standings), default=0) + TERMS_JUMP
     known = [standing for standing in standings if standing.configuration != NOBODY]
     best = max(known, key=lambda one: (*_age(one.last), one.configuration.is_voter(one.replica)), default=None)
-    # As long as no other configuration is known, that of the founders is in force, and they would begin the group.
+    # If no other configuration is known, the initial one applies, and its members would bootstrap the group.
     configuration = best.configuration if best is not None else Configuration(founders)
     voters = tuple(name for name in configuration.members if configuration.is_voter(name))
-    # What no survivor knows of may be with any other member. (A survivor's former replica is lost with its disk.)
+    # If no survivor knows the group, any other member may hold it. (A survivor's previous replica was lost with its
+    # disk.)
     nodes = members if best is None else tuple(dict.fromkeys(map(node_of, voters)))
     if missing := [name for name in nodes if name not in (*survivors, *lost)]:
         why = "may have it, and none of the survivors has" if best is None else "votes in it"
@@ -301,7 +325,7 @@ def _judge(
 
 
 def _begin_masters(journal: ReplicaJournal, repair: Repair, only: Configuration, view: View) -> None:
-    """The view stands for the whole log, as a snapshot does that a leader has sent."""
+    """Replace the masters' log with a snapshot of ``view``, as if a leader had sent that snapshot."""
     journal.begin_installation(Point(journal.last + 1, repair.term), only)
     machine = Machine(view, lambda event, view: None)
     for part in fragments(machine.snapshot()):
@@ -311,12 +335,15 @@ def _begin_masters(journal: ReplicaJournal, repair: Repair, only: Configuration,
 
 
 def _newest_view(wals: Mapping[str, Wal], cluster: str) -> View:
-    """Of what all survivors have seen and, as masters, have in their logs. Raises ``BadRequest``."""
+    """Return the newest membership view that any survivor has saved or has in its log of the masters' group.
+
+    Raises ``BadRequest`` if the nodes never belonged to a complete cluster, or belong to another cluster.
+    """
     cache = RingCache()
     views = [view for wal in wals.values() if (view := History(wal).load(cache)) is not None]
     logs = [ReplicaJournal(wal, MASTERS_GROUP) for wal in wals.values() if wal.last_index(MASTERS_GROUP)]
     views += [_view_of_masters(journal, cluster, cache) for journal in logs]
-    # Of the same epoch the one that was installed somewhere, for it was committed: max() takes the first.
+    # For equal epochs, prefer a view that a node installed, because it was committed. max() returns the first maximum.
     newest = max(views, key=lambda view: view.epoch, default=None)
     if newest is None or newest.epoch == 0 or not newest.founders:
         raise BadRequest("none of these nodes ever belonged to a complete cluster")
@@ -336,7 +363,7 @@ def _view_of_masters(journal: ReplicaJournal, cluster: str, cache: RingCache) ->
 
 
 def _without(view: View, lost: Iterable[str], master: str, term: int) -> View:
-    """The view one epoch on, in which the lost ones have left for good."""
+    """Return the view of the next epoch, in which the ``lost`` nodes have permanently left the cluster."""
     changes = []
     for name in lost:
         member = view.members[name]

@@ -1,8 +1,9 @@
-"""Finds the owner of a data directory, as a node that starts with the directory of another one would delete its data.
+"""Check which node owns a data directory, because a node started on another node's directory would delete its data.
 
-A replica is a node's name together with the mark of its directory (``gostore.cluster.replica_of``). So the directory
-of n3 under the name n2 is a replica that no group knows: it would take itself for dismissed and clear its logs. The
-view in the directory says to which node the mark belongs, before anything is cleared.
+A replica is identified by a node's name and the disk ID ("mark") of its directory (:func:`gostore.cluster.replica_of`).
+The directory of n3 started under the name n2 is therefore a replica that no group knows. It would conclude that it had
+been removed, and clear its logs. Before that can happen, the view saved in the directory shows which node the disk ID
+belongs to.
 """
 
 from __future__ import annotations
@@ -15,9 +16,9 @@ from gostore.services.cls.history import mark_of_disk
 
 
 def other_owner(view: View | None, name: str, mark: str) -> Member | None:
-    """The node to which the directory with this mark belongs, if it is another one than ``name``.
+    """Return the member that owns the directory with the disk ID ``mark``, unless that member is ``name``.
 
-    None if no owner is known: the node is new, or has not joined yet.
+    Also returns None if no owner is known, because the node is new or has not joined yet.
     """
     if view is None or not mark:
         return None
@@ -28,8 +29,11 @@ def other_owner(view: View | None, name: str, mark: str) -> Member | None:
 
 
 def refuse_other_owner(env: Env, saved: View | None, data_dir: str) -> None:
-    """Raises :class:`ConfigError` when ``data_dir`` holds the data of another node, unless that one has left for good:
-    it gave its data away before. ``saved``: the last view in the directory, in which who left is still leaving."""
+    """Raise :class:`ConfigError` if ``data_dir`` holds the data of another node.
+
+    The directory of a node that has permanently left is accepted, because that node handed over its data first.
+    ``saved`` is the last view stored in the directory, in which such a node still appears as leaving.
+    """
     owner = other_owner(saved, env.name, mark_of_disk(env))
     if owner is not None and owner.state is not NodeState.LEFT and not env.disk.exists(LEFT):
         raise ConfigError(
