@@ -1,6 +1,6 @@
-"""What a header may say besides the content; and conditions on which an operation depends.
+"""Optional file attributes (mode, modification time, metadata), and ETag preconditions for file operations.
 
-Every attribute is optional in a stored header: those that earlier versions wrote have none.
+Every attribute is optional in a stored header, because headers written by earlier releases have none.
 """
 
 from __future__ import annotations
@@ -15,17 +15,20 @@ from gostore.services.fs.types import ASCII
 
 MODE_MAX: Final = 0o777
 KEEP_MAX: Final = 100
-"""Former versions of one file. They stand in its header, which db bounds."""
+"""Maximum number of previous versions kept per file. They are stored in its header, whose size db limits."""
 META_SIZE_BYTES_MAX: Final = 8 * 1024
-"""UTF-8 of all names and values of a file's own metadata."""
+"""Maximum total size, in UTF-8 bytes, of the names and values in a file's user-defined metadata."""
 ANY: Final = "*"
 
 
 @dataclass(frozen=True, slots=True)
 class Attributes:
-    """``mode``: permission bits; None: never set. ``modified_ns``: when the content changed where it came from, since
-    1970. ``charset``: of text, as far as the bytes show it. ``encoding``: HTTP's content coding, in which the bytes
-    are. ``meta``: the user's own. ``keep``: how many former versions are kept; None: as the cluster is set.
+    """The optional attributes of a file or directory, which are stored in its header.
+
+    ``mode`` holds the permission bits, or None if they were never set. ``modified_ns`` is the modification time at the
+    content's source, in nanoseconds since 1970. ``charset`` is the character set of a text file, as detected from its
+    bytes. ``encoding`` is the HTTP content coding of the stored bytes. ``meta`` is user-defined metadata. ``keep`` is
+    the number of previous versions to keep, or None for the cluster's setting.
     """
 
     mode: int | None = None
@@ -36,7 +39,7 @@ class Attributes:
     keep: int | None = None
 
     def to_value(self) -> dict[str, Any]:
-        """In db: only what is set."""
+        """Serialize the attributes for storage in db, omitting those that are not set."""
         named = {
             "mode": self.mode,
             **modified.pack(self.modified_ns),
@@ -48,15 +51,15 @@ class Attributes:
         return {name: value for name, value in named.items() if value is not None}
 
     def to_wire(self) -> dict[str, Any]:
-        """To a client."""
-        told = self.to_value()
+        """Serialize the attributes for a client, omitting unset ones and the charset ``us-ascii``."""
+        wire = self.to_value()
         if self.charset == ASCII:
-            del told["charset"]
-        return told
+            del wire["charset"]
+        return wire
 
     @classmethod
     def from_value(cls, path: str, value: Mapping[str, Any]) -> Attributes:
-        """Of a stored header. Raises ``Corrupt``."""
+        """Parse the attributes from a header as it is stored in db. Raises ``Corrupt`` if one is invalid."""
         try:
             return cls.from_wire({name: value[name] for name in _CHECKS if name in value})
         except BadRequest as error:
@@ -64,26 +67,29 @@ class Attributes:
 
     @classmethod
     def from_wire(cls, wire: Mapping[str, Any]) -> Attributes:
-        """Raises ``BadRequest`` that names the attribute and what is allowed."""
+        """Validate and parse the attributes that a client sent.
+
+        Raises ``BadRequest``, which names the invalid attribute and its allowed values.
+        """
         for name, value in wire.items():
             if name not in _CHECKS:
                 raise BadRequest(f"{name!r:.50} is not an attribute; there are {', '.join(_CHECKS)}")
             fits, allowed = _CHECKS[name]
             if value is not None and not fits(value):
                 raise BadRequest(f"{name} = {value!r:.100}: expected {allowed}")
-        given = {name: value for name, value in wire.items() if value is not None}
-        if given.pop(modified.FAR, None) is not None:
-            given[modified.NEAR] = modified.unpack(wire)
-        return cls(**given)
+        values = {name: value for name, value in wire.items() if value is not None}
+        if values.pop(modified.FAR, None) is not None:
+            values[modified.NEAR] = modified.unpack(wire)
+        return cls(**values)
 
     def changed(self, wire: Mapping[str, Any]) -> Attributes:
-        """With some of them set anew; null takes one away."""
+        """Return a copy with the attributes in ``wire`` updated. A null value removes an attribute."""
         new = Attributes.from_wire(wire)
         names = (modified.NEAR if name == modified.FAR else name for name in wire)
         return replace(self, **{name: getattr(new, name) for name in names})
 
     def lasting(self) -> Attributes:
-        """Those that stay when the content is replaced."""
+        """Return only the attributes that survive replacing the content: ``mode``, ``meta`` and ``keep``."""
         return Attributes(mode=self.mode, meta=self.meta, keep=self.keep)
 
 
@@ -117,10 +123,11 @@ _CHECKS: Final[dict[str, tuple[Any, str]]] = {
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """What must hold of a file at the moment of an operation: RFC 9110, 13.1. Tags are without quotes; ``*``: any.
+    """A precondition that a file must satisfy for an operation to take effect (RFC 9110, section 13.1).
 
-    ``match``: it has one of these; ``none_match``: it has none of these (``*``: it does not exist);
-    ``unmodified_ms``: it was not written after that, in milliseconds since 1970.
+    ``match`` requires the file to have one of these ETags. ``none_match`` requires it to have none of them. ETags are
+    given without quotes, and ``*`` matches any existing file. ``unmodified_ms`` requires that the file was not written
+    after that time, in milliseconds since 1970.
     """
 
     match: tuple[str, ...] | None = None
@@ -128,7 +135,10 @@ class Condition:
     unmodified_ms: int | None = None
 
     def check(self, path: str, etag: str | None, written_ms: int = 0) -> None:
-        """``etag``: None when there is no such file. Raises ``PreconditionFailed``."""
+        """Raise ``PreconditionFailed`` unless the file satisfies this condition.
+
+        ``etag`` is the file's current ETag, or None if it does not exist. ``written_ms`` is the time of its last write.
+        """
         there = f"has the ETag {etag}" if etag is not None else "does not exist"
         if self.match is not None:
             if etag is None or (ANY not in self.match and etag not in self.match):
@@ -136,7 +146,7 @@ class Condition:
                     f"{path} {there}, not {' or '.join(self.match) or 'a weak one'}; read it again"
                 )
         elif self.unmodified_ms is not None and etag is not None and written_ms > self.unmodified_ms:
-            raise PreconditionFailed(f"{path} was written later; read it again")
+            raise PreconditionFailed(f"{path} was modified after the given time; read it again")
         if self.none_match is not None and etag is not None and (ANY in self.none_match or etag in self.none_match):
             raise PreconditionFailed(f"{path} {there}; nothing was written")
 
@@ -145,7 +155,7 @@ ALWAYS: Final = Condition()
 
 
 def options(wire: Mapping[str, Any] | None) -> tuple[dict[str, Any], Condition]:
-    """What a client gives with an operation: (attributes, condition). Raises ``BadRequest``."""
+    """Split the options of a client's request into ``(attributes, condition)``. Raises ``BadRequest``."""
     attributes = dict(wire or {})
     match, none_match = (_tag(name, attributes.pop(name, None)) for name in ("if_match", "if_none_match"))
     Attributes.from_wire(attributes)

@@ -1,26 +1,29 @@
-"""Chunks: immutable pieces of content, named by their sha256, held by the owners that the ring names.
+"""A node's local chunks: immutable blocks of file content, named by their SHA-256 and placed by the hash ring.
 
-Two parts: :class:`Holder` (this node's blobs, and the promises made about them), and :class:`ChunkService` (the same,
-as remote functions for the other nodes). Storing on the owners of a chunk, and fetching from them, is in
-:mod:`.replicas`.
+:class:`Holder` manages this node's chunks and protects them from unsafe removal. :class:`ChunkService` exposes it to
+other nodes as remote functions. The code that stores chunks on their owners and fetches them is in
+:mod:`gostore.services.fs.replicas`.
 
-Who may remove a chunk
-----------------------
-There are only two reasons to remove a copy: nothing references the chunk (:mod:`.collector`), or this node does not
-own it and all owners hold it (:mod:`.repair`). Both use answers of other nodes that may be outdated, because a writer
-may have begun to rely on this copy meanwhile. Therefore each promise *touches* the chunk: a put, and a successful pin
-("I rely on your copy"), give it the next number of a counter. Before a remover asks other nodes, it takes a *mark*,
-which is the counter. The removal is refused if the chunk was touched after the mark. The check and the beginning of
-the removal are one step. From then on the chunk counts as missing, and a put waits for the end of the removal and
-stores it again. A copy that is being copied to another node (*lent*) is not removed either, and is touched at the
-end: otherwise a collection could remove it and miss the copy that was under way.
+When a chunk may be removed
+---------------------------
 
-Views protect chunks as well, because reads of db may be stale while views differ (a leader may not know that it was
-deposed). A sweep belongs to one view, and nodes with another view refuse it. A node that has served a request with a
-newer view than its own (*behind*) removes nothing until it has caught up.
+A copy is removed for only two reasons: nothing references the chunk (:mod:`gostore.services.fs.collector`), or this
+node does not own it and all owners hold it (:mod:`gostore.services.fs.repair`). Both decisions rest on replies from
+other nodes, which may be stale because a writer may have started to rely on this copy since.
 
-No clock is involved, and nothing need survive a restart: marks of an earlier incarnation are refused, and a mark taken
-after the restart is newer than every promise made before it.
+Therefore a put or a successful *pin* ("I rely on your copy") *touches* the chunk, which stamps it with the next value
+of a counter. Before a remover queries other nodes, it takes a *mark*, the counter's current value. The removal is
+rejected if the chunk was touched after the mark. This check and the start of the removal are atomic. From then on the
+chunk counts as missing, and a put waits for the removal to finish and then stores the chunk again. A chunk that is
+being copied to another node (*lent*) is not removed either, and is touched when the copy ends. Otherwise a garbage
+collection could remove it and miss the copy in flight.
+
+Membership views also protect chunks, because db reads may be stale while nodes have different views (a deposed leader
+may not know it yet). A sweep belongs to one view, and nodes with another view reject it. A node that has served a
+request from a newer view than its own is *behind*, and removes nothing until it has caught up.
+
+The protocol uses no clock and no persistent state. Marks from an earlier incarnation are rejected, and a mark taken
+after a restart is newer than every touch before it.
 """
 
 from __future__ import annotations
@@ -39,16 +42,16 @@ from gostore.env import Env
 from gostore.services.fs.peers import ViewSource
 
 KEYS_MAX: Final = 4096
-"""Chunk names in one message, of 66 bytes each."""
+"""Maximum number of chunk keys in one message. Each key takes 66 bytes."""
 
 ANSWER_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Size of the chunks in one answer."""
+"""Maximum total size of the chunks that one ``get_all`` reply contains."""
 
 _KEY = re.compile(r"[0-9a-f]{64}")
 
 
 class Blobs(Protocol):
-    """A node's blob store (``gostore.storage.blobs``)."""
+    """The interface of a node's local blob store (:mod:`gostore.storage.blobs`) that the file system uses."""
 
     async def put(self, key: str, data: bytes) -> bool: ...
     def get(self, key: str) -> bytes: ...
@@ -68,22 +71,23 @@ def checked_key(key: Any) -> str:
 
 
 class Holder:
-    """The chunks that this node holds.
+    """Manages the chunks stored on this node, and rejects removals that race with a put, a pin or a copy.
 
-    ``on_stored``: called with the name of a new chunk, and whether its sender has another view;
-    ``on_corrupt``: the name of a damaged one (:mod:`.repair`). ``on_loose``: called for a chunk that was to
-    be removed while it was still being stored, or which a node brought that collections do not ask
-    (:mod:`.collector`).
+    Other components set three callbacks. ``on_stored`` receives the key of each new chunk, and whether its sender has a
+    different view (:mod:`gostore.services.fs.repair`). ``on_corrupt`` receives the key of a corrupt chunk
+    (:mod:`gostore.services.fs.healing`). ``on_loose`` requests a garbage collection
+    (:mod:`gostore.services.fs.collector`). It is called when a chunk that was to be removed during its put has been
+    stored, and when a chunk arrives from a node that collections do not query.
     """
 
     def __init__(self, env: Env, blobs: Blobs, epoch: Callable[[], int]) -> None:
-        """``epoch``: returns that of this node's view."""
+        """Wrap the blob store ``blobs``. The function ``epoch`` returns the epoch of this node's current view."""
         self._env = env
         self._blobs = blobs
         self._epoch = epoch
         self._heard = 0
         self._counter = 0
-        # Chunk -> the counter at its last touch. Only for chunks that are held, so the blob store limits the number.
+        # Chunk key -> counter value at its last touch. Only held chunks appear, so the blob store bounds the size.
         self._touched: dict[str, int] = {}
         self._leaving: dict[str, asyncio.Future[None]] = {}
         self._lent: dict[str, int] = {}
@@ -96,16 +100,16 @@ class Holder:
         self.moved = 0
 
     def mark(self) -> int:
-        """A removal with this mark is prevented by later promises only, not by earlier ones."""
+        """Return the current touch counter. A removal with this mark fails only if the chunk is touched later."""
         return self._counter
 
     def heard(self, epoch: int) -> None:
-        """A node with the view of this epoch relies on this node."""
+        """Record that this node has served a request from a node whose view has the epoch ``epoch``."""
         self._heard = max(self._heard, epoch)
 
     @property
     def behind(self) -> bool:
-        """Whether other nodes have a newer view."""
+        """Whether this node has served a request from a node with a newer view than its own."""
         return self._heard > self._epoch()
 
     def _touch(self, key: str) -> None:
@@ -116,7 +120,7 @@ class Holder:
         return key not in self._leaving and self._blobs.has(key)
 
     def pin(self, key: str) -> bool:
-        """Whether the chunk is held. If so, no removal with an earlier mark can delete it."""
+        """Protect a chunk from all removals whose mark was taken earlier. Return False if it is not held here."""
         if not self.has(key):
             return False
         self._touch(key)
@@ -124,7 +128,7 @@ class Holder:
 
     @contextmanager
     def lent(self, key: str) -> Iterator[None]:
-        """Inside this context, the chunk is not removed. Afterwards it is touched."""
+        """Protect a chunk from removal while it is copied to another node, and pin it when the context exits."""
         try:
             with _counted(self._lent, key):
                 yield
@@ -132,7 +136,7 @@ class Holder:
             self.pin(key)
 
     def keys(self, *, arriving: bool = False) -> list[str]:
-        """The names of the chunks, sorted. ``arriving``: including those that are being stored."""
+        """Return the sorted keys of the chunks held here. With ``arriving``, include those being stored."""
         names = self._blobs.keys()
         held = [key for key in names if key not in self._leaving]
         return sorted({*held, *self._arriving}) if arriving and self._arriving else held
@@ -141,19 +145,22 @@ class Holder:
         return self._blobs.size(key)
 
     def disk(self) -> dict[str, Any]:
-        """``free_bytes`` (None: no limit), and ``refuses``: why new chunks are refused, or empty."""
+        """Return the state of the disk: ``free_bytes`` (None if unlimited) and ``refuses``.
+
+        ``refuses`` is the reason why new chunks are rejected, or an empty string if they are accepted.
+        """
         return {"free_bytes": self._blobs.spare_bytes(), "refuses": self._blobs.refuses()}
 
     def figures(self) -> tuple[int, int]:
-        """(chunks, bytes) held."""
-        figures = self._blobs.statistics()
-        return figures["blobs"], figures["bytes"]
+        """Return the number of chunks held here and their total size in bytes."""
+        statistics = self._blobs.statistics()
+        return statistics["blobs"], statistics["bytes"]
 
     async def put(self, key: str, data: bytes, epoch: int | None = None) -> bool:
-        """Store a chunk and sync it. Returns False if it was already here. ``epoch``: that of the sender's view.
+        """Store a chunk durably, replacing a corrupt copy. Return False if it was already here.
 
-        A damaged copy is replaced. Raises ``Corrupt`` if name and data differ, and ``Unavailable`` if the disk is full
-        or fails.
+        ``epoch`` is the epoch of the sender's view. Raises ``Corrupt`` if ``key`` does not match ``data``, and
+        ``Unavailable`` if the disk is full or fails.
         """
         epoch = self._epoch() if epoch is None else epoch
         try:
@@ -172,7 +179,10 @@ class Holder:
         return new
 
     def get(self, key: str) -> bytes:
-        """A whole chunk, verified. Raises ``NotFound``, and ``Corrupt`` for a damaged one, which is then healed."""
+        """Return a whole chunk after verifying its checksum.
+
+        Raises ``NotFound``, or ``Corrupt`` for a corrupt chunk, which is then scheduled for repair.
+        """
         if not self.has(key):
             raise NotFound(f"{self._env.name} does not hold the chunk {key}")
         try:
@@ -182,7 +192,7 @@ class Holder:
             raise
 
     def is_intact(self, key: str) -> bool:
-        """Whether the chunk is here, with its right bytes. A damaged one is then healed."""
+        """Return whether the chunk is here and passes its checksum. A corrupt chunk is scheduled for repair."""
         try:
             self.get(key)
         except (NotFound, Corrupt):
@@ -190,10 +200,11 @@ class Holder:
         return True
 
     async def remove(self, key: str, mark: int, *, moved: bool = False) -> bool:
-        """Remove a chunk. Returns False if it is not here, is lent, was touched after ``mark``, or the node is behind.
+        """Remove a chunk if that is safe, and return whether it was removed.
 
-        ``moved``: the owners have it now. It is counted at the beginning, because the chunk is no longer listed from
-        then on.
+        Returns False if the chunk is not here, is lent or was touched after ``mark``, or if this node is behind.
+        ``moved`` means that the chunk is removed because its owners have it. Such a removal is counted when it starts,
+        because the chunk is no longer listed from then on.
         """
         if key in self._arriving:
             self._loose[key] = None
@@ -207,7 +218,7 @@ class Holder:
         return True
 
     async def replace(self, key: str, data: bytes) -> None:
-        """Replace a damaged copy by good ``data``. If these cannot be stored, the damaged copy remains."""
+        """Replace a corrupt copy with the verified ``data``. If storing fails, the corrupt copy remains."""
         if not self.has(key):
             return
         with self._gone(key):
@@ -215,7 +226,7 @@ class Holder:
 
     @contextmanager
     def _gone(self, key: str) -> Iterator[None]:
-        """Inside this context, the chunk counts as missing, and storing it again waits."""
+        """Treat the chunk as missing inside this context, and make puts of it wait until the context exits."""
         done = self._leaving[key] = asyncio.get_running_loop().create_future()
         try:
             yield
@@ -226,7 +237,7 @@ class Holder:
 
 @contextmanager
 def _counted(counts: dict[str, int], key: str) -> Iterator[None]:
-    """Count the active contexts for ``key``."""
+    """Increment the reference count ``counts[key]`` for the duration of the context."""
     counts[key] = counts.get(key, 0) + 1
     try:
         yield
@@ -237,10 +248,10 @@ def _counted(counts: dict[str, int], key: str) -> Iterator[None]:
 
 
 class Mark(NamedTuple):
-    """The state of a node's chunks before a collection.
+    """A marker of one node's chunk state, taken when a garbage collection starts and checked by its sweep.
 
-    ``epoch``, ``digest``: of its view. ``number``: see :meth:`Holder.mark`. ``moved``: copies that the node has removed
-    since its start because their owners have them.
+    ``epoch`` and ``digest`` identify the node's view. ``number`` is its touch counter (see :meth:`Holder.mark`).
+    ``moved`` counts the copies that the node has removed since it started because their owners have them.
     """
 
     epoch: int
@@ -256,11 +267,12 @@ class Mark(NamedTuple):
 
 @service("chunks")
 class ChunkService:
-    """A node's chunks for the other nodes: the remote functions between holders.
+    """The ``chunks`` RPC service, through which other nodes store, read, pin and remove this node's chunks.
 
-    A service of its own, whose functions call no other node: however many requests of ``fs`` wait for chunks, there is
-    room for the answers. ``intent_known``: see :mod:`.intents`. ``consider``: have a chunk's copies examined by repair.
-    ``lost``: see :meth:`.healing.Healer.known`.
+    It is separate from ``fs`` and calls no other node, so it can always reply, however many ``fs`` requests are waiting
+    for chunks. ``intent_known`` reports whether this node still works on an intent
+    (:mod:`gostore.services.fs.intents`). ``consider`` makes repair examine a chunk's copies. For ``lost``, see
+    :meth:`gostore.services.fs.healing.Healer.known`.
     """
 
     def __init__(
@@ -283,72 +295,71 @@ class ChunkService:
 
     @remote
     async def put(self, call: Call, key: str, repair: bool = False) -> bool:
-        """Store the chunk ``key``, whose bytes are the call's data, and sync it.
-
-        Returns False if it was already here.
-        """
+        """Durably store the call's data as the chunk ``key``. Return False if it was already here."""
         self._holder.heard(call.epoch)
         new = await self._holder.put(checked_key(key), bytes(call.data), call.epoch)
         if new and repair:
             self._env.events.publish("chunk_copied", chunk=key, source=call.source, bytes=len(call.data))
             if call.source not in self._cls.view.online:
-                self._holder.on_loose()  # while the sender was away, the chunk may have been deleted everywhere else
+                # the chunk may have been collected everywhere else while the sender was offline
+                self._holder.on_loose()
         return new
 
     @remote
     async def put_all(self, call: Call, keys: list[str], sizes: list[int]) -> None:
-        """As :meth:`put` for several chunks, whose bytes follow each other in the call's data.
+        """Store several chunks like :meth:`put`. Their bytes are concatenated in the call's data.
 
-        Raises the first error after all have been tried.
+        All chunks are attempted before the first error is raised.
         """
         self._holder.heard(call.epoch)
         checked = _bounded(keys)
         if len(checked) != len(sizes) or min(sizes, default=0) < 0 or sum(sizes) != len(call.data):
-            raise BadRequest(f"{len(keys)} chunks of {sum(sizes)} bytes, and {len(call.data)} bytes came")
+            raise BadRequest(f"expected {len(keys)} chunks of {sum(sizes)} bytes in total, but got {len(call.data)}")
         ends = list(itertools.accumulate(sizes, initial=0))
         puts = [
             self._holder.put(key, bytes(call.data[start:end]), call.epoch)
             for key, (start, end) in zip(checked, itertools.pairwise(ends), strict=True)
         ]
-        for done in await asyncio.gather(*puts, return_exceptions=True):
-            if isinstance(done, BaseException):
-                raise done
+        for result in await asyncio.gather(*puts, return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
 
     @remote
     async def get(self, call: Call, key: str, offset: int, size: int) -> Reply:
-        """Bytes of a chunk, which is verified as a whole. Raises ``NotFound`` and ``Corrupt``."""
+        """Return a byte range of a chunk after verifying the whole chunk. Raises ``NotFound`` or ``Corrupt``."""
         data = self._holder.get(checked_key(key))
         return Reply(len(data), memoryview(data)[offset : offset + size])
 
     @remote
     async def get_all(self, call: Call, keys: list[str]) -> Reply:
-        """Whole chunks, one after the other, and their sizes: -1 for missing and damaged ones, and for those beyond 4
-        MiB.
+        """Return several whole chunks: their sizes as the reply's value, and their concatenated bytes as its data.
+
+        The size is -1 for a chunk that is missing or corrupt, or that would take the reply beyond 4 MiB.
         """
-        found: list[bytes] = []
+        contents: list[bytes] = []
         sizes: list[int] = []
-        room = ANSWER_SIZE_BYTES_MAX
+        budget = ANSWER_SIZE_BYTES_MAX
         for key in _bounded(keys):
             try:
-                data = self._holder.get(key) if self._holder.has(key) and self._holder.size(key) <= room else None
+                data = self._holder.get(key) if self._holder.has(key) and self._holder.size(key) <= budget else None
             except (NotFound, Corrupt):
                 data = None
             sizes.append(-1 if data is None else len(data))
             if data is not None:
-                found.append(data)
-                room -= len(data)
-        return Reply(sizes, b"".join(found))
+                contents.append(data)
+                budget -= len(data)
+        return Reply(sizes, b"".join(contents))
 
     @remote
     async def has(self, call: Call, keys: list[str]) -> list[bool]:
-        """Whether each chunk is here. This is no promise: it may be removed a moment later."""
+        """Return whether each chunk is here. Unlike :meth:`pin`, this does not protect them from removal."""
         return [self._holder.has(key) for key in _bounded(keys)]
 
     @remote
     async def pin(self, call: Call, keys: list[str]) -> list[Any]:
-        """Returns ``[epoch, digest, [held, ...]]``.
+        """Protect the chunks held here from removals with an earlier mark.
 
-        Removals with an earlier mark cannot delete the chunks that are held.
+        Returns ``[epoch, digest, [held, ...]]``: the version of this node's view, and whether each chunk is held.
         """
         self._holder.heard(call.epoch)
         held = [self._holder.pin(key) for key in _bounded(keys)]
@@ -356,18 +367,18 @@ class ChunkService:
 
     @remote
     async def verify(self, call: Call, keys: list[str]) -> list[bool]:
-        """Whether the copies are here and intact: their bytes are read now. Damaged ones are then healed."""
-        found = []
+        """Read each chunk now, and return whether it is present and intact. Corrupt ones are scheduled for repair."""
+        intact = []
         for key in _bounded(keys):
-            found.append(self._holder.is_intact(key))
-            await asyncio.sleep(0)  # other requests go on meanwhile
-        return found
+            intact.append(self._holder.is_intact(key))
+            await asyncio.sleep(0)  # let other requests run
+        return intact
 
     @remote
     async def names(self, call: Call, start: str = "", limit: int = KEYS_MAX, arriving: bool = False) -> list[str]:
-        """Names of the chunks held, from ``start`` on, sorted. Fewer than ``limit`` means that there are no more.
+        """Return one page of the sorted keys of the chunks held here, beginning at ``start``.
 
-        ``arriving``: including those that are being stored.
+        A page with fewer than ``limit`` keys is the last. ``arriving`` includes the chunks that are being stored.
         """
         keys = self._holder.keys(arriving=arriving)
         first = bisect_left(keys, start)
@@ -375,20 +386,20 @@ class ChunkService:
 
     @remote
     async def mark(self, call: Call) -> list[int]:
-        """A :class:`Mark` for a later :meth:`sweep`."""
+        """Return this node's current :class:`Mark`, which a garbage collection later passes to :meth:`sweep`."""
         return [*Mark(*self._cls.view.version, self._incarnation, self._holder.mark(), self._holder.moved)]
 
     @remote
     async def sweep(self, call: Call, epoch: int, digest: int, incarnation: int, mark: int, keys: list[str]) -> Any:
-        """Remove chunks that were found to be unreferenced after the mark was taken.
+        """Remove chunks that a garbage collection found to be unreferenced after it took the mark.
 
-        Returns ``[removed, bytes]``. Chunks that were touched since remain. Raises ``Fenced`` for a mark of another
-        incarnation or view.
+        Chunks touched since the mark are kept. Returns ``[chunks removed, bytes removed]``. Raises ``Fenced`` if the
+        mark belongs to another incarnation or view.
         """
         if incarnation != self._incarnation or (epoch, digest) != self._cls.view.version:
             raise Fenced(
                 f"the mark is of incarnation {incarnation} and epoch {epoch}; "
-                f"these are {self._incarnation} and {self._cls.view.epoch}"
+                f"this node has incarnation {self._incarnation} and epoch {self._cls.view.epoch}"
             )
         removed = size_bytes = 0
         for key in _bounded(keys):
@@ -401,23 +412,26 @@ class ChunkService:
 
     @remote
     async def intents(self, call: Call, keys: list[str]) -> Any:
-        """Returns which of the intents this node is still working on."""
+        """Return, for each write intent in ``keys``, whether this node is still working on it."""
         return [self._intent_known(key) for key in keys[:KEYS_MAX]]
 
     @remote
     async def spread(self, call: Call, keys: list[str]) -> None:
-        """Other owners lack copies of these chunks, which this node holds: make them."""
+        """Schedule repair of these chunks, which this node holds but some of their owners lack."""
         for key in _bounded(keys):
             self._consider(key)
 
     @remote
     async def lost(self, call: Call, all: bool = False) -> list[str]:
-        """Some chunks with a damaged copy here, of which no member has an intact one. ``all``: also the others."""
+        """Return the keys (at most ``KEYS_MAX``) of chunks that are corrupt here and intact on no member.
+
+        With ``all``, also return corrupt chunks that may still be repaired.
+        """
         return (await self._lost(all))[:KEYS_MAX]
 
     @remote
     async def suspect(self, call: Call, key: str) -> None:
-        """The copy of this node may be damaged: verify it, and replace it if it is."""
+        """Verify this node's copy of a chunk that a reader suspects is corrupt, and repair it if so."""
         self._holder.is_intact(checked_key(key))
 
 

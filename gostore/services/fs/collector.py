@@ -1,43 +1,47 @@
-"""Collection of chunks that nothing references, and the check of what is there.
+"""Mark-and-sweep garbage collection of unreferenced chunks, and a consistency check of the file system.
 
 Why mark and sweep
 ------------------
-Files with the same content share chunks. A deleted file therefore does not show whether its chunks can be removed. An
-index "chunk -> files" in db would show it, but would change with every header, in as many shards as a file has
-chunks, and would need repair whenever it contradicts the headers. Instead, a collection reads the headers themselves.
-One scan serves all deletions since the last one, on all nodes. It costs a page of db for every few hundred files, and
-runs in the background for a limited part of the time.
 
-Why it is right
----------------
-Chunks are referenced by *headers* and by *intents* (writers announce chunks before they store or use them, see
-:mod:`.intents`). A collection can run on any node. Its steps are:
+Files with the same content share chunks, so deleting a file does not show whether its chunks can be removed. A reverse
+index from chunks to files in db would show it. But that index would change with every header, in as many shards as the
+file has chunks, and would need repair whenever it contradicted the headers. Instead, a collection reads the headers
+themselves. One scan covers all deletions on all nodes since the previous one. It reads one page from db per few hundred
+files, and runs in the background for a limited fraction of the time.
 
-1. Take a *mark* on each online node that has the same view. Then get from each the list of chunks that it holds or is
-   storing.
+Why it is safe
+--------------
+
+Chunks are referenced by *headers* and by *intents* (writers announce chunks before they store or reuse them; see
+:mod:`gostore.services.fs.intents`). Any node can run a collection, in these steps:
+
+1. Take a *mark* on each online node that has the same view. Then list the chunks that each holds or is storing.
 2. Read all intents, and delete those of failed writers. Their headers can then no longer be committed.
-3. Read all headers. The chunks that they or the remaining intents name are referenced. All reads are linearizable.
-4. If the view is still the same, tell each node to remove those of its listed chunks that are not referenced and were
-   not touched since the mark. A node with another view refuses.
+3. Read all headers. A chunk is referenced if a header or a remaining intent names it. All reads are linearizable.
+4. If the view is unchanged, request each node to remove those of its listed chunks that are unreferenced and were
+   not touched since the mark. A node with another view rejects the request.
 
-The collection never removes a chunk that a header names at the end. Its writer committed an intent before touching any
-copy. If this was before step 2 read the intents, the collection has seen the chunk in the intent, or else in the
-header: a writer replaces the intent by the header in one transaction, and headers are read after intents. If it was
-later, the writer touched the chunk after the mark, and step 4 keeps it. A crash can only leave unreferenced chunks,
-which the next collection removes. No step reads a clock, and several collections may run at the same time.
+A collection never removes a chunk that a header ends up naming. The writer committed an intent before touching any
+copy. If that was before step 2, the collection saw the chunk in the intent or else in the header, because a writer
+replaces the intent with the header in one transaction and headers are read after intents. If it was later, the writer
+touched the chunk after the mark, and step 4 keeps it. A crash can only leave unreferenced chunks, which the next
+collection removes. No step reads a clock, and several collections may run concurrently.
 
-Some unreferenced chunks cannot be removed at once; the collection is then repeated:
+Some unreferenced chunks cannot be removed at once, so the collection is retried:
 
-* A chunk that is still being stored counts as *kept*. This happens if a disk is slow, while the writer has continued
-  with a majority and the file is deleted already. The node requests another collection when the chunk is stored.
+* A chunk that is still being stored counts as *kept*. This happens if one disk is slow, the writer has continued with
+  a majority, and the file is already deleted. The node requests another collection once the chunk is stored.
 * Repair may copy an unreferenced chunk during the collection. If the copy arrives after its new holder was listed, the
   source was lent or touched after the mark, and is kept. If the source was removed before it was listed, because the
   owners have the chunk, its node reports that copies have *moved* since the mark.
 
-Chunks on unreachable nodes remain until a later collection. One runs when a node with chunks comes online, when a node
-that is not online copies a chunk to an owner (it may have been collected meanwhile), when a node fails (its unfinished
-writes have no owner), when a writer stops waiting for a put that may still arrive, and when a commit in doubt is
-decided.
+Chunks on unreachable nodes remain until a later collection. Apart from deletions, a collection is triggered when
+
+* a node with chunks comes online;
+* a node that is not online copies a chunk to an owner (the chunk may have been collected in the meantime);
+* a node fails (its unfinished writes are orphaned);
+* a writer stops waiting for a put that may still arrive; or
+* an in-doubt commit is resolved.
 """
 
 from __future__ import annotations
@@ -64,53 +68,74 @@ from gostore.services.fs.transactions import Transactions
 T = TypeVar("T")
 
 SCAN_PAGE: Final = 256
-"""Headers read at a time; with inline data about 1 MiB. Halved while a page is too large for a message."""
+"""Number of headers that a garbage collection reads from db per page, about 1 MiB with inline data.
+
+The page size is halved for as long as a page is too large for one message.
+"""
 NODE_TIMEOUT_S: Final = 10.0
-"""Time for one node to answer one question of a collection."""
+"""Timeout in seconds for each request that a garbage collection sends to a node."""
 COLLECT_DELAY_S: Final = 0.2
-"""Pause between a request and the collection, so that several deletions share one."""
+"""Delay in seconds before a requested garbage collection starts, so that several deletions share one."""
 COLLECT_SHARE: Final = 4
-"""After a collection that worked for t, there is a pause of four times t. Collections thus take at most a fifth of the
-time."""
+"""Ratio of the pause after a garbage collection to the time that the collection worked.
+
+With a ratio of 4, collections take at most a fifth of the time.
+"""
 QUESTION_WORK_S_MAX: Final = 0.5
-"""Maximum work that one question counts as (for a page of names or headers, or to remove some chunks). A page takes
-milliseconds. A slower answer was mostly spent waiting, because the network was cut, a node paused, or a shard without a
-leader. (Removals may take longer, but each chunk is removed only once.) More: after an outage, chunks remain for
-several times its length; less: if pages really take so long, the pauses are too short for them."""
+"""Maximum seconds that one request (a page of keys or headers, or a removal) counts as garbage collection work.
+
+A page takes milliseconds, so a slower reply mostly measures waiting: a partition, a paused node or a leaderless shard.
+(Removals may take longer, but each chunk is removed only once.) With a higher value, garbage remains for several times
+the length of an outage. With a lower value, the pauses are too short if pages really are that slow.
+"""
 COLLECT_ATTEMPTS_MAX: Final = 8
-"""Attempts to reach all nodes and to keep no chunk, before the pauses between them become long."""
+"""Number of quick retries of an incomplete garbage collection, before the pause grows to ``COLLECT_REST_S``.
+
+A collection is incomplete if it did not reach every node or had to keep an unreferenced chunk.
+"""
 COLLECT_RETRY_S: Final = (0.5, 8.0)
-"""Pause between these attempts: from, doubling, to. A new request ends it."""
+"""Initial and maximum backoff, in seconds, between retries of an incomplete garbage collection.
+
+The pause doubles each time. A new request for a collection ends it early.
+"""
 COLLECT_REST_S: Final = 60.0
-"""Pause between later attempts."""
+"""Seconds between retries of an incomplete garbage collection after ``COLLECT_ATTEMPTS_MAX`` attempts."""
 ABANDONED_S: Final = 15.0
-"""Longer than nodes wait for each other's answers. A request after this time names the earlier ones as abandoned."""
+"""Seconds after which a follow-up garbage collection runs when a chunk put was abandoned.
+
+This exceeds the timeouts of calls between nodes. A request sent after this delay marks the earlier ones as abandoned,
+so their receiver drops them.
+"""
 NAMED_MAX: Final = 20
-"""Chunks that a check lists of each kind. All are counted."""
+"""Maximum number of lost chunks, and of orphaned chunks, that a check lists by key. All are still counted."""
 
 
 @dataclass(slots=True)
 class Work:
-    """Time that other nodes have worked on questions, which were asked one after another."""
+    """Accumulates the time that a garbage collection spends on sequential requests, in order to throttle it."""
 
     seconds: float = 0.0
 
     @contextlib.contextmanager
     def question(self) -> Iterator[None]:
-        """Add the time of this context, also after an error: a node that fails to answer may have worked as well."""
+        """Time one request and add its duration, capped at ``QUESTION_WORK_S_MAX``, to ``seconds``.
+
+        A failed request counts too, because the node may have done the work anyway.
+        """
         loop = asyncio.get_running_loop()
-        begun_s = loop.time()
+        started_s = loop.time()
         try:
             yield
         finally:
-            self.seconds += min(loop.time() - begun_s, QUESTION_WORK_S_MAX)
+            self.seconds += min(loop.time() - started_s, QUESTION_WORK_S_MAX)
 
 
 @dataclass(slots=True)
 class Collected:
-    """The result of a collection. ``kept``: unreferenced chunks that were touched meanwhile, and chunks that moved.
+    """The result of one garbage collection: the ``chunks``, ``bytes`` and ``intents`` that it removed.
 
-    ``unreached``: nodes that did not take part. ``work``: time that db and the nodes spent on it.
+    ``kept`` counts unreferenced chunks that were touched during the collection, and chunks that moved. ``unreached``
+    lists the nodes that did not take part. ``work`` is the time that db and the nodes spent on it.
     """
 
     chunks: int = 0
@@ -131,9 +156,9 @@ class Collected:
 
 
 class Collector:
-    """The collections and checks of one node.
+    """The garbage collector for chunks. It runs cluster-wide collections and consistency checks from this node.
 
-    Collections run when :meth:`want` was called, or at once by :meth:`collect`.
+    :meth:`want` schedules a collection in the background, and :meth:`collect` runs one immediately.
     """
 
     def __init__(
@@ -152,25 +177,22 @@ class Collector:
 
     @property
     def idle(self) -> bool:
-        """Whether no collection is running or will start here soon. One may follow after minutes."""
+        """Whether no garbage collection is running or about to start on this node. A slow retry may still follow."""
         return not self._wanted.is_set() and not self._running
 
     def want(self) -> None:
-        """Request a collection, because some chunks may no longer be referenced."""
+        """Schedule a garbage collection, because some chunks may no longer be referenced."""
         self._wanted.set()
 
     def want_twice(self) -> None:
-        """Request a collection now, and another one when abandoned requests can no longer arrive."""
+        """Schedule a garbage collection now, and another once abandoned puts can no longer arrive."""
         self.want()
         if self._late is not None:
             self._late.cancel()
         self._late = asyncio.get_running_loop().call_later(ABANDONED_S, self.want)
 
     async def run(self) -> None:
-        """Run the requested collections until cancelled.
-
-        Unfinished ones are repeated, after longer and longer pauses.
-        """
+        """Run the scheduled garbage collections until cancelled, retrying incomplete ones with backoff."""
         attempt = 0  # attempts since the last request, or since the last complete collection
         while True:
             if not attempt or await self._wished_within(_pause_s(attempt)):
@@ -179,19 +201,19 @@ class Collector:
             await asyncio.sleep(COLLECT_DELAY_S)
             if self._wanted.is_set():
                 attempt = 0
-            # Clear it before the collection begins, which may miss the chunks of later requests.
+            # Clear the flag before the collection starts, because it may miss the chunks of later requests.
             self._wanted.clear()
             self._running = True
-            done = Collected()
+            result = Collected()
             try:
-                await self.collect(done)
-                unfinished = bool(done.unreached or done.kept)
+                await self.collect(result)
+                unfinished = bool(result.unreached or result.kept)
             except GoStoreError as error:
                 self._env.log.info("collection: %s", error)
                 unfinished = True
             attempt = min(attempt + 1, COLLECT_ATTEMPTS_MAX) if unfinished else 0
             self._running = 0 < attempt < COLLECT_ATTEMPTS_MAX
-            await asyncio.sleep(done.work.seconds * COLLECT_SHARE)
+            await asyncio.sleep(result.work.seconds * COLLECT_SHARE)
 
     async def _wished_within(self, pause_s: float) -> bool:
         try:
@@ -204,9 +226,10 @@ class Collector:
     # --- collecting
 
     async def collect(self, done: Collected | None = None) -> Collected:
-        """Remove all unreferenced chunks on all nodes. ``done`` is updated during the collection.
+        """Remove all unreferenced chunks on all nodes, and return the result.
 
-        Raises the errors of db. In this case no chunk was removed.
+        If ``done`` is given, it is updated as the collection progresses. Raises the errors of db, in which case no
+        chunk was removed.
         """
         done = Collected() if done is None else done
         await self._tree.ready()
@@ -214,10 +237,10 @@ class Collector:
         marks = await self._ask_all(view.online, self._mark, done)
         held = await self._ask_all(tuple(marks), lambda node, work: self._names(node, work, arriving=True), done)
         intents = await self._intents(done.work)
-        standing = await self._reap(intents)
-        done.intents = len(intents) - len(standing)
+        remaining = await self._reap(intents)
+        done.intents = len(intents) - len(remaining)
         if any(held.values()):
-            referenced = await self._referenced(standing, done.work)
+            referenced = await self._referenced(remaining, done.work)
             if self._cls.view.version != view.version:
                 raise Fenced("the view changed during the collection; nothing was removed")
             for node, keys in held.items():
@@ -234,8 +257,8 @@ class Collector:
     async def _ask_all(
         self, nodes: Sequence[str], ask: Callable[[str, Work], Awaitable[T]], done: Collected
     ) -> dict[str, T]:
-        """Ask nodes at the same time; returns the answers. Nodes that do not answer are noted as unreached."""
-        longest_s = 0.0  # they work at the same time, so only the slowest counts
+        """Query the nodes concurrently and return their replies by node. Add failed nodes to ``done.unreached``."""
+        longest_s = 0.0  # the nodes work concurrently, so only the slowest counts
 
         async def one(node: str) -> T | None:
             nonlocal longest_s
@@ -243,7 +266,7 @@ class Collector:
             try:
                 answer = await ask(node, work)
             except GoStoreError:
-                done.unreached.append(node)  # waiting for a silent node is no work
+                done.unreached.append(node)  # waiting for an unresponsive node does not count as work
                 return None
             longest_s = max(longest_s, work.seconds)
             return answer
@@ -277,44 +300,47 @@ class Collector:
             done.kept += len(keys) - removed
 
     async def _names(self, node: str, work: Work, *, arriving: bool = False) -> list[str]:
-        """The chunks that a node holds. ``arriving``: including those that it is storing."""
-        found: list[str] = []
+        """Fetch the keys of all chunks that ``node`` holds. With ``arriving``, include those being stored."""
+        keys: list[str] = []
         while True:
-            args = (found[-1] + "0" if found else "", KEYS_MAX, arriving)
+            args = (keys[-1] + "0" if keys else "", KEYS_MAX, arriving)
             with work.question():
                 reply = await self._peers.call(node, "chunks", "names", *args, timeout_s=NODE_TIMEOUT_S)
-            found += reply.value
+            keys += reply.value
             if len(reply.value) < KEYS_MAX:
-                return found
+                return keys
 
     async def _intents(self, work: Work) -> list[Entry]:
         return [entry async for entry in self.scan(INTENTS, work)]
 
     async def _referenced(self, intents: Sequence[Entry], work: Work) -> frozenset[str]:
-        """Chunks named by these intents or by headers. The intents must be read first: see the module."""
-        found = [chunk.key for entry in intents for chunk in _intent_chunks(entry)]
+        """Return the keys of all chunks that these intents or any header reference.
+
+        For safety, the intents must have been read before this scans the headers (see the module docstring).
+        """
+        keys = [chunk.key for entry in intents for chunk in _intent_chunks(entry)]
         async for entry in self.scan(ENTRIES, work):
-            found += [chunk.key for chunk in _entry_chunks(entry)]
-        return frozenset(found)
+            keys += [chunk.key for chunk in _entry_chunks(entry)]
+        return frozenset(keys)
 
     async def _reap(self, intents: Sequence[Entry]) -> list[Entry]:
-        """Delete the intents whose writers have failed; returns the others."""
+        """Delete the intents whose writers have failed, and return the remaining ones."""
         by_node: dict[str, list[Entry]] = {}
         for entry in intents:
             node = entry.value.get("node") if isinstance(entry.value, dict) else None
             by_node.setdefault(str(node), []).append(entry)
-        standing: list[Entry] = []
+        remaining: list[Entry] = []
         for node, entries in by_node.items():
             for first in range(0, len(entries), KEYS_MAX):
-                some = entries[first : first + KEYS_MAX]
-                alive = await self._alive(node, [entry.key for entry in some])
-                for entry, works in zip(some, alive, strict=True):
-                    if works or not await self._delete(entry):
-                        standing.append(entry)
-        return standing
+                batch = entries[first : first + KEYS_MAX]
+                alive = await self._alive(node, [entry.key for entry in batch])
+                for entry, in_progress in zip(batch, alive, strict=True):
+                    if in_progress or not await self._delete(entry):
+                        remaining.append(entry)
+        return remaining
 
     async def _delete(self, intent: Entry) -> bool:
-        """False if its writer has consumed or extended it after all."""
+        """Delete an intent from db. Return False if its writer has consumed or extended it since it was read."""
         read, write = PointRead(INTENTS, intent.key, intent.version), Write("delete", INTENTS, intent.key)
         try:
             await self._transactions.commit([read], [write])
@@ -323,7 +349,7 @@ class Collector:
         return True
 
     async def lost_files(self) -> list[Lost]:
-        """The files of which pieces are damaged on all nodes that have them, as far as this is known."""
+        """Return the files that have a chunk known to be corrupt on every node that holds it."""
         chunks: dict[str, list[str]] = {}
         view = self._cls.view
         answers = await gather_bounded([functools.partial(self._lost_at, node) for node in view.online])
@@ -333,16 +359,17 @@ class Collector:
         return await lost_files(self.scan(ENTRIES, Work()), chunks) if chunks else []
 
     async def files_elsewhere(self) -> list[Lost]:
-        """The files of which no online node has all pieces intact; members that are away may have them.
+        """Return the files that need a chunk of which no online node has an intact copy.
 
-        Raises ``Unavailable`` if a node does not answer, and the errors of db.
+        Offline members may still have these chunks. Raises ``Unavailable`` if a node does not reply, and the errors of
+        db.
         """
         intact: dict[str, None] = {}
         damaged: dict[str, list[str]] = {}
         work = Work()
         for node in self._cls.view.online:
-            known = (await self._peers.call(node, "chunks", "lost", True, timeout_s=NODE_TIMEOUT_S)).value
-            bad = dict.fromkeys(known)
+            corrupt_keys = (await self._peers.call(node, "chunks", "lost", True, timeout_s=NODE_TIMEOUT_S)).value
+            bad = dict.fromkeys(corrupt_keys)
             for key in await self._names(node, work):
                 if key in bad:
                     damaged.setdefault(key, []).append(node)
@@ -355,10 +382,10 @@ class Collector:
 
     async def _lost_at(self, node: str) -> list[str]:
         try:
-            found: list[str] = (await self._peers.call(node, "chunks", "lost", timeout_s=NODE_TIMEOUT_S)).value
-        except GoStoreError:  # also if it has an earlier release
+            keys: list[str] = (await self._peers.call(node, "chunks", "lost", timeout_s=NODE_TIMEOUT_S)).value
+        except GoStoreError:  # also raised if the node runs an earlier release
             return []
-        return found
+        return keys
 
     async def _alive(self, node: str, keys: list[str]) -> Sequence[bool]:
         if node not in self._cls.view.online:
@@ -371,7 +398,7 @@ class Collector:
         return answer
 
     async def scan(self, container: str, work: Work) -> AsyncIterator[Entry]:
-        """All entries of a container, page by page."""
+        """Yield all entries of a db container, reading them page by page and adding the time to ``work``."""
         start: str | None = ""
         limit = SCAN_PAGE
         while start is not None:
@@ -384,18 +411,23 @@ class Collector:
                 limit //= 2
                 continue
             for entry in page.entries:
-                if (container, entry.key) != (INTENTS, MOVED):  # this entry is no intent
+                if (container, entry.key) != (INTENTS, MOVED):  # the rename counter is not an intent
                     yield entry
             start = page.next_start
 
     # --- checking
 
     async def check(self) -> dict[str, Any]:
-        """Count files and chunks, and everything that is wrong with them. Exact while there are no writes.
+        """Check the consistency of the file system, like fsck, and return counts of files, chunks and problems.
 
-        ``lost``: chunks of files that no online node holds. ``under_replicated``: chunks that an owner lacks.
-        ``orphans``: chunks on some node that nothing references. ``dangling``: entries without their directory, and
-        directories without a link. ``corrupt``: entries that cannot be read. ``unreached``: nodes that did not answer.
+        The counts are exact if there are no concurrent writes. The problems are:
+
+        - ``lost``: chunks of files that no online node holds;
+        - ``under_replicated``: chunks that an owner lacks;
+        - ``orphans``: stored chunks that nothing references;
+        - ``dangling``: entries without their directory, and directories without a link;
+        - ``corrupt``: entries that cannot be parsed;
+        - ``unreached``: nodes that did not reply.
         """
         await self._tree.ready()
         view, work = self._cls.view, Work()
@@ -433,13 +465,13 @@ class Collector:
 
 
 def _pause_s(attempt: int) -> float:
-    """Pause after this number of unfinished attempts."""
+    """Return the backoff in seconds after ``attempt`` consecutive incomplete garbage collections."""
     first_s, most_s = COLLECT_RETRY_S
     return min(first_s * 2 ** (attempt - 1), most_s) if attempt < COLLECT_ATTEMPTS_MAX else COLLECT_REST_S
 
 
 class Census:
-    """Counts the entries of the container ``fs``, and checks that directories, links and entries belong together."""
+    """Counts files, directories and chunks during a scan of the ``fs`` container, and detects dangling entries."""
 
     def __init__(self) -> None:
         self.chunks: dict[str, int] = {}
@@ -484,7 +516,10 @@ class Census:
 
 
 def _entry_chunks(entry: Entry) -> tuple[Chunk, ...]:
-    """Raises ``Corrupt``: without knowing all references, a collection must not continue."""
+    """Return the chunks that a directory entry references.
+
+    Raises ``Corrupt`` for an unreadable header, because a collection must not continue without knowing all references.
+    """
     if entry.key.endswith("/"):
         return ()
     return tuple(Header.from_value(entry.key, entry.value).referenced())

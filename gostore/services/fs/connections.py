@@ -1,9 +1,9 @@
-"""The connections of a REST server: how many there may be, and which one makes room for another.
+"""Limits on the connections and requests of the REST server, with eviction of idle and stalled clients.
 
-Every open connection takes a file descriptor, and every request a place and some memory, also without a valid secret.
-So both are bounded; and as a bound that idle clients can fill would shut all others out, the connection that has kept
-the node waiting longest is closed when there is no room: for its next request, for the rest of its upload, or for its
-taking what it asked for. Clients that make progress are never closed.
+Every open connection takes a file descriptor, and every request takes a slot and some memory, even without a valid
+secret. Both are therefore limited. Idle clients could fill these limits and lock out all others, so at a limit the
+server closes the connection that has kept it waiting longest: for the next request, for the rest of an upload, or for
+the client to read a response. Connections that make progress are never closed.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from aiohttp import web
 from gostore.comm.transport import look_after
 
 REQUESTS_MAX: Final = 256
-"""Requests served at a time; more are answered 503. Each upload buffers a few chunks."""
+"""Maximum number of concurrent HTTP requests; further ones get status 503. Each upload buffers a few chunks."""
 STALLED_S: Final = 1.0
-"""A client that has sent or taken nothing for so long in the middle of a request makes room when there is none."""
+"""Seconds without progress in mid-request after which a client may be disconnected if the server is at a limit."""
 
 
 class BoundedServer(web.Server):
-    """aiohttp's low-level server, with at most ``connections_max`` connections and :data:`REQUESTS_MAX` requests."""
+    """An aiohttp low-level server limited to ``connections_max`` connections and :data:`REQUESTS_MAX` requests."""
 
     def __init__(
         self,
@@ -35,7 +35,7 @@ class BoundedServer(web.Server):
         super().__init__(handler, **options)
         self._connections_max = connections_max
         self._transports: dict[Any, asyncio.Transport] = {}
-        # Connections that wait for their client, and since when; the longest wait comes first in each.
+        # Connections that are waiting for their client, with the start time. Each dict has the longest wait first.
         self._idle: dict[Any, float] = {}
         self._stalled: dict[Any, float] = {}
         self._serving = 0
@@ -56,7 +56,7 @@ class BoundedServer(web.Server):
 
     @contextlib.contextmanager
     def serving(self, request: web.BaseRequest) -> Iterator[bool]:
-        """The time in which a request is served; False when there is no room for it."""
+        """Hold a request slot while ``request`` is served. The context yields False if no slot is available."""
         if self._serving >= REQUESTS_MAX and not self._close_stalled():
             yield False
             return
@@ -72,7 +72,7 @@ class BoundedServer(web.Server):
 
     @contextlib.contextmanager
     def waiting(self, request: web.BaseRequest) -> Iterator[None]:
-        """The time in which the client has to send or to take something."""
+        """Mark the request's connection as waiting for the client to send or read, which makes it evictable."""
         connection = request.protocol
         if connection in self._transports:
             self._stalled[connection] = self._loop.time()
@@ -82,7 +82,7 @@ class BoundedServer(web.Server):
             self._stalled.pop(connection, None)
 
     def _close_stalled(self) -> bool:
-        """Close the connection that has stalled longest in the middle of a request; False when none has."""
+        """Close the connection that has been stalled longest in mid-request. Return False if none is stalled."""
         connection, since_s = next(iter(self._stalled.items()), (None, 0.0))
         if connection is None or self._loop.time() - since_s < STALLED_S:
             return False

@@ -1,37 +1,42 @@
-"""The tree of names: directory entries as objects of db, changed by transactions only.
+"""The file system's namespace: a directory tree whose entries are db objects, changed only by transactions.
 
 Theory of operation
 -------------------
-A directory has an id, which is never used again. In the container ``fs`` (separator ``/``: all keys of one directory
-are in one shard) it consists of
 
-* its *own object*, key ``"<id>/"`` (the empty name, which no entry has): it exists exactly as long as the directory;
-* its *entries*, keys ``"<id>/<name>"``: a file's header, or the link to a directory below (:mod:`.header`);
-* the *link* to it in its parent. The root has the fixed id ``root`` and no link.
+Each directory has an ID that is never reused. In the container ``fs`` (whose separator ``/`` puts all keys of one
+directory in one shard), a directory consists of
 
-Three transactions keep these together; db performs each as a whole, also where it spans two shards:
+* its *own object*, a marker with the key ``"<id>/"`` (no entry has the empty name) that exists exactly as long as the
+  directory does;
+* its *entries*, with the keys ``"<id>/<name>"``: file headers, and links to subdirectories (see
+  :mod:`gostore.services.fs.header`);
+* the *link* to it in its parent. The root has the fixed ID ``root`` and no link.
+
+Three kinds of transaction keep these consistent. db executes each atomically, even if it spans two shards:
 
 =============  ================================================  ===========================================
                reads                                             writes
 =============  ================================================  ===========================================
 create entry   the parent's own object; that the entry is absent the entry (and, of a directory, its own object);
-                                                                 missing directories on the way to it
+                                                                 missing parent directories
 remove dir     that the range ``"<id>/..."`` holds nothing but   deletes the own object and the link
                the own object; the link
 change, remove the entry                                         the entry
 =============  ================================================  ===========================================
 
-A create and a removal of the directory around it cannot both happen: each reads what the other changes. Creates in one
-directory do not disturb each other: they only read its own object. Hence the invariant that everything here leans on:
+Creating an entry conflicts with removing its directory, because each transaction reads what the other writes. Creations
+in one directory do not conflict with each other, because they only read its own object. This gives the invariant on
+which this module relies:
 
-    *whatever exists is reachable*: if an entry exists, so does its directory's own object, the link to it, and so on
-    up to the root.
+    *Everything that exists is reachable*: if an entry exists, so do its directory's own object, the link to that
+    directory, and so on up to the root.
 
-It holds after every single transaction, so a crash between two of them leaves a consistent tree and nothing dangling.
-It also makes a cache of links possible (:mod:`.lookup`). Removal is in :mod:`.removal`; renames and copies, which take
-the place of entries and links, are in :mod:`.renames`.
+The invariant holds after every transaction, so a crash between two transactions leaves a consistent tree with nothing
+dangling. It also makes it safe to cache links (:mod:`gostore.services.fs.lookup`). Removal is in
+:mod:`gostore.services.fs.removal`. Renames and copies, which replace entries and links, are in
+:mod:`gostore.services.fs.renames`.
 
-A commit whose outcome is unknown (``Timeout``) is repeated under its request id, which db applies once.
+A commit with an unknown outcome (``Timeout``) is retried with the same request ID, which db applies only once.
 """
 
 from __future__ import annotations
@@ -64,17 +69,20 @@ __all__ = ["ENTRIES", "INTENTS", "REMOVE_PAGE", "Listing", "Removed", "Tree", "e
 T = TypeVar("T")
 Consume = Callable[[], Awaitable[tuple[list[Read], list[Write]]]]
 MakeContent = Callable[[Header | None], Awaitable[Content]]
-"""The new content of a file, made of the header that it has."""
+"""An async function that computes a file's new content from its current header (None if it does not exist)."""
 
 PAST_SIZE_BYTES_MAX: Final = 960_000
-"""Of a header with its former versions; db takes values of 1 MiB. The oldest versions go first."""
+"""Maximum size of a header including the file's previous versions, of which the oldest are dropped first.
+
+It stays below db's limit of 1 MiB per value.
+"""
 LIST_LIMIT_MAX: Final = 1000
-"""Entries of one page of a listing."""
+"""Maximum number of entries in one page of a directory listing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A page of a directory. ``next_start``: where to go on, None at the end."""
+    """One page of a directory listing. ``next_start`` is where the next page starts, or None on the last page."""
 
     children: tuple[Header, ...]
     next_start: str | None
@@ -82,9 +90,10 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """What is at a path that is not the root. ``header``: None when nothing is; ``version``: of the entry in db.
+    """The result of looking up the directory entry for a path other than the root.
 
-    ``making``: its directory is missing; what a transaction must contain to make it.
+    ``directory_id`` identifies the parent directory. ``header`` is None if the entry does not exist, and ``version`` is
+    the entry's version in db. If the parent directory is missing, ``making`` holds the reads and writes that create it.
     """
 
     directory_id: str
@@ -94,10 +103,10 @@ class Found:
 
 
 class Tree:
-    """Names, headers and directories; one for each node. All methods may be used concurrently.
+    """A node's interface to the directory tree in db: looks up, lists, creates and changes entries.
 
-    Every method raises ``BadRequest`` for a bad path, and what db raises when it is not available.
-    ``keep``: former versions of a file that are kept unless its header says otherwise.
+    All methods may be called concurrently. They raise ``BadRequest`` for an invalid path, and db's errors if it is
+    unavailable. ``keep`` is the number of previous versions kept per file, unless the file's header overrides it.
     """
 
     def __init__(
@@ -110,13 +119,13 @@ class Tree:
         self._keep = keep
         self._ready = False
 
-    # --- what is there
+    # --- lookups
 
     def parts(self, path: str) -> tuple[str, ...]:
         return paths.parts(path, self._path_size_bytes_max)
 
     async def ready(self) -> None:
-        """Make sure that containers and root exist; cheap once they do. The first use of a cluster creates them."""
+        """Create the db containers and the root directory on the cluster's first use. Later calls are cheap."""
         if self._ready:
             return
         for container in (ENTRIES, INTENTS):
@@ -128,81 +137,89 @@ class Tree:
             try:
                 await self.transactions.commit([PointRead(ENTRIES, own_key(ROOT_ID), 0)], [own])
             except Conflict:
-                pass  # another node made it at the same time
+                pass  # another node created it concurrently
         self._ready = True
 
     async def find(self, path: str) -> Header:
-        """The header of a file or directory. Raises ``NotFound``, ``NotADirectory``."""
+        """Return the header of a file or directory. Raises ``NotFound`` or ``NotADirectory``."""
         return (await self.find_home(path))[0]
 
     async def find_home(self, path: str) -> tuple[Header, str]:
-        """The header, and the id of the directory that it is in (that of the root is in the root)."""
+        """Return the header at ``path`` and the ID of its parent directory. The root is its own parent."""
         names = self.parts(path)
         await self.ready()
         if not names:
             own = await self.kv.get(ENTRIES, own_key(ROOT_ID))
             return Header(paths.ROOT, _mtime(own), directory_id=ROOT_ID), ROOT_ID
-        found = await self.retry(lambda: self.entry(names), names)
-        assert found.header is not None, "entry() raises"
-        return found.header, found.directory_id
+        entry = await self.retry(lambda: self.entry(names), names)
+        assert entry.header is not None, "entry() raises"
+        return entry.header, entry.directory_id
 
     async def find_local(self, path: str, local: Callable[[str, str], Versioned | None]) -> Header | None:
-        """What ``local(container, key)`` (this node's own replica, None where it holds none) has of the entry."""
+        """Return the header at ``path`` from this node's own replica of its shard, or None if it is not there.
+
+        ``local(container, key)`` reads that replica, and returns None if the node does not hold the shard.
+        """
         names = self.parts(path)
         await self.ready()
         directory_id = await self.directory(names[:-1])
         name = names[-1] if names else ""
-        found = local(ENTRIES, entry_key(directory_id, name))
-        if found is None or not found.found:
+        stored = local(ENTRIES, entry_key(directory_id, name))
+        if stored is None or not stored.found:
             return None
         if not names:
-            return Header(paths.ROOT, _mtime(found), directory_id=ROOT_ID)
-        return Header.from_value(paths.join(names), found.value)
+            return Header(paths.ROOT, _mtime(stored), directory_id=ROOT_ID)
+        return Header.from_value(paths.join(names), stored.value)
 
     async def entry(self, names: tuple[str, ...], *, absent: bool = False, create: bool = False) -> Found:
-        """What is at a path that is not the root; one attempt. ``absent``: nothing there is no error.
+        """Look up the entry at the non-root path ``names``, without retrying after a conflict.
 
-        ``create``: nor is a missing directory, which is to be made with the entry. Raises ``NotFound``,
-        ``NotADirectory``, ``Conflict``.
+        With ``absent``, a missing entry is not an error. With ``create``, missing parent directories are not an error
+        either, and the result says how to create them with the entry. Raises ``NotFound``, ``NotADirectory`` or
+        ``Conflict``.
         """
 
         async def read(directory_id: str) -> Found:
-            found = await self.kv.get(ENTRIES, entry_key(directory_id, names[-1]))
-            header = Header.from_value(paths.join(names), found.value) if found.found else None
+            stored = await self.kv.get(ENTRIES, entry_key(directory_id, names[-1]))
+            header = Header.from_value(paths.join(names), stored.value) if stored.found else None
             if header is None and not absent:
                 await self.lookup.own_version(directory_id, names[:-1], trust=False)
                 raise NotFound(f"{paths.join(names)} does not exist")
-            return Found(directory_id, header, found.version)
+            return Found(directory_id, header, stored.version)
 
         if not create:
             return await self.lookup.at(names[:-1], read)
-        there, making = await self.lookup.at_or_making(names[:-1], read)
+        existing, making = await self.lookup.at_or_making(names[:-1], read)
         if making is not None:
             return Found(making.directory_id, None, 0, making)
-        assert there is not None, "it was read"
-        return there
+        assert existing is not None, "it was read"
+        return existing
 
     async def guard(self, found: Found, names: tuple[str, ...]) -> tuple[list[Read], list[Write]]:
-        """What a transaction must contain to change the entry at ``names``, or to create it, beside the entry."""
+        """Return the extra reads and writes that a transaction needs to safely create or change an entry.
+
+        They verify that the lookup result ``found`` is still current, and create any missing parent directories. The
+        write of the entry itself is not included.
+        """
         if found.making is not None:
             return list(found.making.reads), list(found.making.writes)
         reads: list[Read] = [PointRead(ENTRIES, entry_key(found.directory_id, names[-1]), found.version)]
         if found.header is None:
-            # An entry that is there proves its directory; a new one must make sure of it.
+            # An existing entry proves that its directory exists. For a new entry, the transaction must check that.
             own = await self.lookup.own_version(found.directory_id, names[:-1])
             reads.append(PointRead(ENTRIES, own_key(found.directory_id), own))
         return reads, []
 
     def made(self, found: Found) -> None:
-        """The transaction with :meth:`guard` was committed."""
+        """Cache the parent directories that a transaction built with :meth:`guard` has created. Call it on commit."""
         if found.making is not None:
             self.lookup.made(found.making)
 
     async def children(self, path: str, start: str = "", limit: int = LIST_LIMIT_MAX) -> Listing:
-        """Entries of a directory by name, from ``start`` on (what the page before gave as ``next_start``).
+        """Return one page of a directory's entries, sorted by name. ``start`` is the previous page's ``next_start``.
 
-        A page holds fewer when their headers are large. Raises ``NotFound``, ``NotADirectory``, and ``BadRequest`` for
-        a limit out of 1 to :data:`LIST_LIMIT_MAX`.
+        A page has fewer than ``limit`` entries if their headers are large. Raises ``NotFound``, ``NotADirectory``, or
+        ``BadRequest`` unless ``limit`` is between 1 and :data:`LIST_LIMIT_MAX`.
         """
         if not 1 <= limit <= LIST_LIMIT_MAX:
             raise BadRequest(f"limit = {limit}: allowed are values from 1 to {LIST_LIMIT_MAX}")
@@ -219,11 +236,14 @@ class Tree:
         return await self.retry(lambda: self.lookup.at(names, read), names)
 
     async def page(self, directory_id: str, where: str, start: str = "", limit: int = LIST_LIMIT_MAX) -> Listing | None:
-        """As :meth:`children`, of a directory whose id is known. None: nothing is there, perhaps not even itself."""
+        """Return one page of entries like :meth:`children`, for a directory whose ID is known.
+
+        Returns None if the scan finds nothing, in which case the directory may no longer exist.
+        """
         prefix, most = own_key(directory_id), limit
         while True:
             try:
-                # One more than asked for: the directory's own object comes first.
+                # Request one extra row on the first page, which begins with the directory's own object.
                 page = await self.kv.scan(ENTRIES, prefix, start=prefix + start, limit=most + (not start))
                 break
             except TooLarge:
@@ -242,21 +262,27 @@ class Tree:
     # --- changes
 
     async def directory(self, names: tuple[str, ...]) -> str:
-        """The id of a directory. Raises ``NotFound``, ``NotADirectory``."""
+        """Return the ID of the directory at ``names``. Raises ``NotFound`` or ``NotADirectory``."""
         await self.ready()
         return await self.retry(lambda: self.lookup.at(names, _same), names)
 
     async def folder(self, names: tuple[str, ...]) -> Found:
-        """Where entries that are not there are to be made; one attempt. Raises ``NotADirectory``, ``Conflict``."""
+        """Look up the directory in which new entries will be created, or plan its creation if it is missing.
+
+        Does not retry. Raises ``NotADirectory`` or ``Conflict``.
+        """
         await self.ready()
         directory_id, making = await self.lookup.at_or_making(names, _same)
         return Found(directory_id or "", None, 0) if making is None else Found(making.directory_id, None, 0, making)
 
     async def directory_for(self, names: tuple[str, ...], condition: Condition, *, repeated: bool = False) -> str:
-        """The id of the directory that a file is to be in. While it is missing, that of the root: it is made with the
-        file, so a write that fails before leaves none. Raises ``PreconditionFailed`` for a file that must exist.
+        """Return the ID of the parent directory of the file ``names``, or the root's ID if it is missing.
 
-        ``repeated``: an earlier attempt may have had its effect, so only :meth:`put` can tell what is wrong.
+        A missing directory is created only with the file, so a write that fails earlier leaves none behind. Raises
+        ``PreconditionFailed`` if the directory is missing but ``condition`` requires the file to exist.
+
+        ``repeated`` means that an earlier attempt may have taken effect. Final errors are then suppressed, because only
+        :meth:`put` can determine the outcome.
         """
         try:
             return await self.directory(names[:-1])
@@ -269,8 +295,11 @@ class Tree:
             return ROOT_ID
 
     async def entry_for(self, names: tuple[str, ...], condition: Condition) -> Found:
-        """What is where an entry is to be; one attempt. Missing directories are to be made with it, unless the entry
-        must exist already: then this raises ``PreconditionFailed``."""
+        """Look up the entry that an operation is about to create or replace, without retrying after a conflict.
+
+        Missing parent directories are planned for creation with the entry. If ``condition`` requires the entry to
+        exist, they raise ``PreconditionFailed`` instead.
+        """
         try:
             return await self.entry(names, absent=True, create=condition.match is None)
         except NotFound:
@@ -286,10 +315,10 @@ class Tree:
         condition: Condition = ALWAYS,
         request: ClientRequest | None = None,
     ) -> Header:
-        """Make a directory and its missing parents.
+        """Create a directory and its missing parents, and return its header.
 
-        ``attributes``: of a new one. ``request``: as for :meth:`put`. Raises ``AlreadyExists``, ``NotADirectory``,
-        ``PreconditionFailed``.
+        ``attributes`` apply only if the directory is new. For ``request``, see :meth:`put`. Raises ``AlreadyExists``,
+        ``NotADirectory`` or ``PreconditionFailed``.
         """
         names = self.parts(path)
         await self.ready()
@@ -301,16 +330,16 @@ class Tree:
             return root
 
         async def attempt() -> Header:
-            found = await self.entry_for(names, condition)
-            header = found.header
+            entry = await self.entry_for(names, condition)
+            header = entry.header
             check(condition, paths.join(names), header)
             if header is None:
-                reads, writes = await self.guard(found, names)
-                made = self.lookup.new_directory(names, found.directory_id, attributes, writes)
+                reads, writes = await self.guard(entry, names)
+                created = self.lookup.new_directory(names, entry.directory_id, attributes, writes)
                 await self.transactions.commit(reads, writes, request)
                 if request is None or not request.repeated:
-                    self.made(found)
-                return made
+                    self.made(entry)
+                return created
             if not header.is_directory or not exist_ok:
                 raise AlreadyExists(f"{header.path} exists" + ("" if header.is_directory else " and is a file"))
             return header
@@ -318,37 +347,38 @@ class Tree:
         return await self._once(lambda: self.retry(attempt, names), request, names)
 
     async def _once(self, job: Callable[[], Awaitable[T]], request: ClientRequest | None, made: tuple[str, ...]) -> T:
-        """Run what a client may have asked of other nodes before, with at most one transaction for its request.
+        """Run ``job`` for a client request that other nodes may also have received, committing at most once.
 
-        When it ends without an effect of its own, so must their attempts: they could have theirs when the client has
-        gone on.
+        If the job ends without committing, this also fences off the other nodes' attempts, which could otherwise take
+        effect after the client has moved on.
         """
         if request is None:
             return await job()
         request.log = self.transactions.logs.deciding(request.client, made)
         try:
-            done = await job()
+            result = await job()
         except GoStoreError as error:
             if request.repeated and _is_final(error) and await self.transactions.end(request):
                 error.definite = False
             raise
         if request.repeated and not request.committed:
             await self.transactions.end(request)
-        return done
+        return result
 
     async def mkdir_all(
         self, wanted: Mapping[str, Attributes], request: ClientRequest | None = None
     ) -> dict[str, Header]:
-        """Make many directories, and their missing parents, in one transaction: see :meth:`.Lookup.make_all`.
+        """Create many directories and their missing parents in one transaction (see :meth:`Lookup.make_all`).
 
-        Returns, by path, the directories that are there now. The others are to be made one by one.
+        Returns the headers, by path, of the requested directories that now exist. The caller must create the others
+        individually.
         """
         names = {self.parts(path): attributes for path, attributes in wanted.items()}
         await self.ready()
         making = lambda: self.retry(lambda: self.lookup.make_all(names, request), *names)  # noqa: E731
-        there = await self._once(making, request, next(iter(names), ()))
-        found = {path: there.get(self.parts(path)) for path in wanted}
-        return {path: header for path, header in found.items() if header is not None and header.is_directory}
+        headers = await self._once(making, request, next(iter(names), ()))
+        by_path = {path: headers.get(self.parts(path)) for path in wanted}
+        return {path: header for path, header in by_path.items() if header is not None and header.is_directory}
 
     async def put(
         self,
@@ -361,12 +391,14 @@ class Tree:
         type_new: str = DEFAULT_TYPE,
         request: ClientRequest | None = None,
     ) -> tuple[Header, Header | None]:
-        """Commit a new version of a file: the moment at which a write happens. Returns (new header, the one before).
+        """Commit a new version of a file, which is the write's linearization point. Return (new, previous) header.
 
-        ``type_``: empty keeps the type that the file has, and gives a new one ``type_new``. ``consume`` is awaited in
-        each attempt for reads and writes that are to be part of the transaction (those of the intent). ``request``: if
-        an earlier attempt at another node has succeeded, the result is its header. Raises ``IsADirectory``,
-        ``NotADirectory``, ``PreconditionFailed``, and what ``content`` and ``consume`` raise.
+        An empty ``type_`` keeps an existing file's MIME type, and gives a new file ``type_new``. Each attempt awaits
+        ``consume`` for further reads and writes to include in the transaction (those of the intent). ``request``
+        identifies a client's write: if an earlier attempt on another node succeeded, that attempt's header is returned.
+
+        Raises ``IsADirectory``, ``NotADirectory``, ``PreconditionFailed``, and the errors of ``content`` and
+        ``consume``.
         """
         names = self.parts(path)
         if not names:
@@ -385,39 +417,39 @@ class Tree:
             )  # fmt: skip
 
         async def attempt() -> tuple[Header, Header | None]:
-            found = await self.entry_for(names, condition)
-            before = found.header
-            if request is not None and repeated and (done := _written_by(write_id, before)) is not None:
+            entry = await self.entry_for(names, condition)
+            before = entry.header
+            if request is not None and repeated and (written := _written_by(write_id, before)) is not None:
                 request.done_before = True
-                return done, None
+                return written, None
             if before is not None and before.is_directory:
                 raise IsADirectory(f"{before.path} is a directory")
             check(condition, paths.join(names), before)
             header = await next_after(before)
-            key = entry_key(found.directory_id, names[-1])
-            reads, writes = await self.guard(found, names)
+            key = entry_key(entry.directory_id, names[-1])
+            reads, writes = await self.guard(entry, names)
             writes = [Write("set", ENTRIES, key, header.to_value()), *writes]
             if consume is not None:
                 more_reads, more_writes = await consume()
                 reads += more_reads
                 writes += more_writes
             committed = await self.transactions.commit(reads, writes, request)
-            # It happened: from here on, nothing may raise Conflict, after which it would be written once more.
+            # The write is committed. Nothing below may raise Conflict, or the retry would write it again.
             if request is None:
-                self.made(found)
+                self.made(entry)
                 return header, before
-            if not request.repeated:  # else the directories may be those that another attempt has made
-                self.made(found)
+            if not request.repeated:  # otherwise another attempt may have created the directories, with other IDs
+                self.made(entry)
             log = self.transactions.logs.of(key)
             request.nearer = log if log != request.log else None
             return await self._as_written(
-                request, names, header, before, committed.versions.get(log, 0) > found.version
+                request, names, header, before, committed.versions.get(log, 0) > entry.version
             )
 
         try:
             return await self.retry(attempt, names)
         except GoStoreError as error:
-            # An earlier attempt may have had its effect, or have it later, whatever is in the way of this one.
+            # Whatever blocks this attempt, an earlier one may have taken effect or may still do so.
             if request is None or not repeated or not _is_final(error):
                 raise
             if not await self.transactions.end(request):
@@ -427,8 +459,11 @@ class Tree:
     async def _as_written(
         self, request: ClientRequest, names: tuple[str, ...], header: Header, before: Header | None, new: bool
     ) -> tuple[Header, Header | None]:
-        """What :meth:`put` returns for a write that was committed: by this attempt with ``header``, or by an earlier
-        one. ``new``: the entry has a version that was not there before this attempt."""
+        """Return the result of :meth:`put` for a write that this attempt or an earlier one has committed.
+
+        ``header`` is the header that this attempt built. ``new`` means that the entry has a version that did not exist
+        before this attempt.
+        """
         if new and not request.repeated:
             return header, before
         try:
@@ -440,8 +475,8 @@ class Tree:
         request.done_before = not new or now is not None
         if now is not None:
             return now, None
-        # It was replaced since, and its number is not known any more. This one is an estimate below the present
-        # version, so that a condition on it fails instead of replacing a later write.
+        # The file has since been overwritten, so the version of this write is unknown. Return an estimate below the
+        # current version, so that a precondition on it fails instead of overwriting a later write.
         return replace(header, version=max(header.version - 2, 1)), None
 
     def next_header(
@@ -453,20 +488,20 @@ class Tree:
         new: Content,
         attributes: Attributes,
     ) -> Header:
-        """That of the version after ``before``, written now."""
+        """Build the header for the file version that follows ``before``, with the current timestamp."""
         version = before.version + 1 if before else 1
         stamp = self.transactions.stamp()
         header = Header(paths.join(names), stamp, type_, version, write_id, new, attributes=attributes)
         return self.with_past(header, before)
 
     def with_past(self, header: Header, before: Header | None) -> Header:
-        """``header`` with the former versions that are to be kept, as far as they have room in it."""
+        """Return ``header`` with the previous versions from ``before`` attached, within the count and size limits."""
         keep = self._keep if header.attributes.keep is None else header.attributes.keep
         past: list[Header] = []
-        room = PAST_SIZE_BYTES_MAX - header.size_in_db()
+        budget = PAST_SIZE_BYTES_MAX - header.size_in_db()
         for former in (before.alone(), *before.past)[:keep] if before is not None else ():
-            room -= former.size_in_db()
-            if room < 0:
+            budget -= former.size_in_db()
+            if budget < 0:
                 break
             past.append(former)
         return replace(header, past=tuple(past))
@@ -474,35 +509,41 @@ class Tree:
     async def change(
         self, path: str, make: Callable[[Header], Header], condition: Condition = ALWAYS
     ) -> tuple[Header, Header]:
-        """Put ``make(header)`` in the place of a header; (new, old). The content stays, or comes from the past."""
+        """Atomically replace the header at ``path`` with ``make(header)``, and return the new and old headers.
+
+        The new header must keep the current content or reuse that of a previous version.
+        """
         names = self.parts(path)
         if not names:
             raise BadRequest("the root has no attributes")
         await self.ready()
 
         async def attempt() -> tuple[Header, Header]:
-            found = await self.entry(names)
-            assert found.header is not None, "entry() raises"
-            check(condition, found.header.path, found.header)
-            header = make(found.header)
-            write = Write("set", ENTRIES, entry_key(found.directory_id, names[-1]), header.to_value())
-            reads, _ = await self.guard(found, names)
+            entry = await self.entry(names)
+            assert entry.header is not None, "entry() raises"
+            check(condition, entry.header.path, entry.header)
+            header = make(entry.header)
+            write = Write("set", ENTRIES, entry_key(entry.directory_id, names[-1]), header.to_value())
+            reads, _ = await self.guard(entry, names)
             await self.transactions.commit(reads, [write])
-            return header, found.header
+            return header, entry.header
 
         return await self.retry(attempt, names)
 
     async def remove(
         self, path: str, *, recursive: bool = False, removed: Removed | None = None, condition: Condition = ALWAYS
     ) -> Removed:
-        """See :func:`.removal.remove`."""
+        """Remove a file or directory; see :func:`gostore.services.fs.removal.remove`."""
         return await remove(self, path, recursive=recursive, removed=removed, condition=condition)
 
     async def retry(self, attempt: Callable[[], Awaitable[T]], *paths_used: tuple[str, ...]) -> T:
-        """Run an attempt until it does not conflict. ``paths_used``: all paths that it looks up, the main one first."""
+        """Retry ``attempt`` until it does not conflict, invalidating the cached lookups after each conflict.
+
+        ``paths_used`` lists all paths that the attempt looks up, with the main one first.
+        """
 
         def forget() -> None:
-            # Which of the reads conflicted? Perhaps a remembered own object: the next attempt looks.
+            # The conflict may come from a stale cached version of an own object, so the next attempt rereads it.
             for names in paths_used:
                 self.lookup.forget(names)
 
@@ -510,7 +551,7 @@ class Tree:
 
 
 def _is_final(error: GoStoreError) -> bool:
-    """Whether a client takes the error for the last word. After others it asks another node, which may do better."""
+    """Return whether a client accepts ``error`` as final. After other errors it retries on another node."""
     return error.definite and not isinstance(error, Unavailable)
 
 
@@ -519,9 +560,9 @@ async def _same(directory_id: str) -> str:
 
 
 def _written_by(write_id: str, header: Header | None) -> Header | None:
-    """The version that this write made, if it is there."""
+    """Return the current or previous version in ``header`` that the write ``write_id`` created, or None."""
     versions = (header, *header.past) if header is not None else ()
-    return next((one for one in versions if one.write_id == write_id), None)
+    return next((version for version in versions if version.write_id == write_id), None)
 
 
 def _mtime(own: Versioned) -> int:

@@ -1,13 +1,20 @@
-"""The distributed file system of one node. Any node does any operation itself: what it needs of others it asks db and
-the holders of chunks for, so there is no forwarding and no file has a master.
+"""One node's implementation of the distributed file system.
 
-How it is built: :mod:`.directory` (names and headers, as objects of db), :mod:`.chunks` (content on the ring),
-:mod:`.intents` and :mod:`.uploads` (how the two come together), :mod:`.splice` (changes in the middle of a file),
-:mod:`.renames`, :mod:`.collector` (what nothing references goes), :mod:`.repair` (what lacks copies gets them). The
-remote functions are in :mod:`.service`, the same over HTTP in :mod:`.rest`.
+Any node executes any operation itself, by calling db and the nodes that hold the chunks. Requests are not forwarded,
+and files have no master. The main components are:
 
-*Local*: the original could force one node to answer from what it holds itself. Here the names on the way are looked up
-as always, and then the entry is asked of this node's own replica of its shard, and the chunks of its own blob store.
+- :mod:`gostore.services.fs.directory`: names and headers, stored as db objects;
+- :mod:`gostore.services.fs.chunks`: file content, placed on the hash ring;
+- :mod:`gostore.services.fs.intents` and :mod:`gostore.services.fs.uploads`: the write path that connects the two;
+- :mod:`gostore.services.fs.splice`: partial writes;
+- :mod:`gostore.services.fs.renames`: renames and copies;
+- :mod:`gostore.services.fs.collector`: garbage collection of unreferenced chunks;
+- :mod:`gostore.services.fs.repair`: re-replication of chunks that lack copies.
+
+The RPC interface is in :mod:`gostore.services.fs.service`, and the HTTP interface in :mod:`gostore.services.fs.rest`.
+
+A *local* read makes one node reply from its own data. The parent directories are looked up as usual, but the entry is
+read from this node's replica of its shard, and the chunks from this node's blob store.
 """
 
 from __future__ import annotations
@@ -56,20 +63,21 @@ from gostore.services.fs.transactions import ClientRequest, Transactions
 from gostore.services.fs.uploads import Sessions, Workshop, WritePosition, Writer
 
 READ_ATTEMPTS_MAX: Final = 4
-"""Attempts to read a file that is overwritten while it is read, so that its old chunks are deleted."""
+"""Maximum attempts to read a file whose chunks are garbage-collected mid-read because it was overwritten."""
 READ_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Bytes that one call of ``read`` returns at most. The caller continues after them."""
+"""Maximum number of bytes that one ``read`` call returns. The caller reads the rest with further calls."""
 CHUNKS_AHEAD: Final = 4
-"""Chunks that one read fetches at the same time."""
+"""Number of chunks that one read fetches concurrently."""
 
 LocalReplica = Callable[[str, str], Versioned | None]
-"""``(container, key)`` -> what this node's own replica of the shard has; None if there is no replica."""
+"""A function that reads ``(container, key)`` from this node's replica of the shard, or returns None without one."""
 
 
 class FileSystem:
-    """The file system of one node. It registers the service ``chunks`` at the endpoint itself.
+    """The file system on one node: connects the namespace, chunk storage, repair and garbage collection.
 
-    ``kv``: db, in this process. ``local``: this node's own replicas of db's shards, for what asks for local answers.
+    It registers the ``chunks`` service with the endpoint. ``kv`` is the in-process interface to db. ``local`` reads
+    this node's own replicas of db's shards, for local reads.
     """
 
     def __init__(
@@ -87,7 +95,7 @@ class FileSystem:
         self._cls = cls
         self._local = local
         self._config = config.fs
-        # Request ids must differ between the lives of a node.
+        # Request IDs must differ between the incarnations of a node.
         self._transactions = Transactions(env, kv, f"{env.name}.{endpoint.incarnation}.fs", config.db.shards)
         self.tree = Tree(
             kv, self._transactions, path_size_bytes_max=config.fs.path_size_bytes_max, keep=config.fs.versions_kept
@@ -102,7 +110,7 @@ class FileSystem:
         self.repair = Repair(env, endpoint, cls, self.holder, self.replicas, self.healer, in_flight_max=in_flight_max)
         self.scrubber = Scrubber(self.holder, config.fs.scrub_interval_s)
         self._room = Room(config.fs.chunk_size_bytes)
-        # A separate room: these reads end by themselves, and must not wait for clients that read slowly.
+        # These reads have a separate memory budget: they finish on their own, and must not wait for slow clients.
         self._reads = Room(READ_SIZE_BYTES_MAX)
         self.shop = Workshop(
             env, config.fs, self._transactions, self.tree, self.intents, self.replicas, self.collector, self._room
@@ -124,10 +132,10 @@ class FileSystem:
         self._unwatch: Callable[[], None] = lambda: None
         self.counts = dict.fromkeys(("reads", "read_bytes", "writes", "written_bytes", "deletes"), 0)
 
-    # --- life
+    # --- lifecycle
 
     async def start(self) -> None:
-        """Begin to manage the chunks of this node. db need not be ready yet."""
+        """Start the background tasks that maintain this node's chunks. db does not need to be ready yet."""
         self._unwatch = self._cls.watchers.watch(self._view_changed)
         for name, loop in (
             ("repair", self.repair),
@@ -140,7 +148,7 @@ class FileSystem:
         self._look_around(self._cls.view)
 
     async def stop(self) -> None:
-        """Stop watching the view. The tasks end with the node."""
+        """Stop watching membership changes. The background tasks stop with the node."""
         self._unwatch()
 
     def _view_changed(self, old: View, new: View, _changes: Sequence[MemberChange]) -> None:
@@ -156,7 +164,10 @@ class FileSystem:
             self.collector.want()
 
     def _look_around(self, view: View) -> None:
-        """This node is online now. Its chunks may have been deleted from the cluster while it was not."""
+        """Schedule repair and garbage collection after this node comes online.
+
+        Its chunks may have been deleted from the cluster while it was offline.
+        """
         self.repair.view_changed()
         if self._env.name in view.online and self.holder.keys(arriving=True):
             self.collector.want()
@@ -167,9 +178,10 @@ class FileSystem:
         return self._env.name in self._cls.view.online
 
     def status(self) -> dict[str, Any]:
-        """``chunks``, ``bytes``: held here. ``repair``: this node's share. ``unsettled``: problems that should pass.
+        """Return this node's file system status, without sending any message.
 
-        Sends no message.
+        ``chunks`` and ``bytes`` are the amounts held here. ``repair`` describes this node's repair work. ``unsettled``
+        lists transient conditions that should resolve on their own.
         """
         repair = self.repair.status()
         chunks, size_bytes = self.holder.figures()
@@ -222,7 +234,7 @@ class FileSystem:
         place: WritePosition | None = None,
         request: ClientRequest | None = None,
     ) -> Writer:
-        """A write of a file in pieces: see :class:`.uploads.Writer`. Raises ``BadRequest``."""
+        """Return a :class:`Writer` that streams content into the file ``path``. Raises ``BadRequest``."""
         return Writer(self.shop, path, type_, attributes, condition, place, request)
 
     async def committed(self, writer: Writer) -> Header:
@@ -235,7 +247,10 @@ class FileSystem:
         return await self.tree.find(path)
 
     async def find_file(self, path: str, version: int = 0) -> Header:
-        """``version``: 0 means the newest. Raises ``IsADirectory``, ``NotFound``, ``Conflict`` (no such version)."""
+        """Return the header of a file's ``version``, or of its newest version if that is 0.
+
+        Raises ``IsADirectory``, ``NotFound``, or ``Conflict`` if there is no such version.
+        """
         header = await self.tree.find(path)
         if header.is_directory:
             raise IsADirectory(f"{header.path} is a directory; list it")
@@ -265,7 +280,7 @@ class FileSystem:
         condition: Condition = ALWAYS,
         replacing: Condition = ALWAYS,
     ) -> Header:
-        """See :func:`.renames.move`."""
+        """Rename a file or directory atomically; see :func:`gostore.services.fs.renames.move`."""
         return await renames.move(
             self.shop, path, target, overwrite=overwrite, condition=condition, replacing=replacing
         )
@@ -279,13 +294,14 @@ class FileSystem:
         overwrite: bool = False,
         replacing: Condition = ALWAYS,
     ) -> Header:
-        """``recursive``: a directory with everything in it, which is not atomic; it may exist already.
+        """Copy a file or, with ``recursive``, a directory tree, and return the header of the copy.
 
-        ``replacing``: a condition of what is at the target.
+        A recursive copy is not atomic, and its target directory may already exist. ``replacing`` is a precondition on
+        the entry at the target.
         """
         if recursive and (await self.tree.find(path)).is_directory:
             if replacing is not ALWAYS:
-                raise BadRequest("a directory is not copied at one moment, so conditions do not apply; leave them out")
+                raise BadRequest("copying a directory is not atomic, so conditions do not apply; leave them out")
             await renames.copy_tree(self.shop, path, target, overwrite=overwrite)
             return await self.tree.find(target)
         return await renames.copy(self.shop, path, target, overwrite=overwrite, replacing=replacing)
@@ -293,9 +309,9 @@ class FileSystem:
     async def describe(
         self, path: str, type_: str, attributes: Mapping[str, Any], condition: Condition = ALWAYS
     ) -> Header:
-        """Change the type (if it is not empty) and attributes; null removes an attribute.
+        """Update the MIME type (unless ``type_`` is empty) and attributes at ``path``, and return the new header.
 
-        The file gets another ETag.
+        A null value removes an attribute. A file gets a new ETag.
         """
         Attributes.from_wire(attributes)
         type_ = check_type(type_) if type_ else ""
@@ -303,18 +319,18 @@ class FileSystem:
 
         def change(header: Header) -> Header:
             if header.is_directory and type_ not in {"", header.type}:
-                raise IsADirectory(f"{header.path} is a directory, and has no other type")
+                raise IsADirectory(f"{header.path} is a directory, so its type cannot be changed")
             changed = replace(header, attributes=header.attributes.changed(attributes))
             return changed if header.is_directory else replace(changed, type=type_ or header.type, write_id=write_id)
 
         return (await self.tree.change(path, change, condition))[0]
 
     async def restore(self, path: str, version: int, condition: Condition = ALWAYS) -> Header:
-        """Make a former version the newest again, as a new version. Raises ``NotFound``."""
+        """Restore a previous version of a file by committing it as a new version. Raises ``NotFound``."""
         write_id = self._transactions.new_id()
 
         def again(header: Header) -> Header:
-            former = next((one for one in (header, *header.past) if one.version == version), None)
+            former = next((candidate for candidate in (header, *header.past) if candidate.version == version), None)
             if former is None or former.is_directory:
                 raise NotFound(f"{header.path} has no version {version}; {_kept(header)}")
             new = replace(
@@ -329,7 +345,7 @@ class FileSystem:
         return new
 
     async def prune(self, path: str, keep: int = 0, condition: Condition = ALWAYS) -> int:
-        """Delete former versions except for the newest ``keep``. Returns the number of deleted versions."""
+        """Delete all but the newest ``keep`` previous versions of a file, and return the number deleted."""
         if keep < 0:
             raise BadRequest(f"keep = {keep}: allowed are 0 and more")
         new, old = await self.tree.change(path, lambda header: replace(header, past=header.past[:keep]), condition)
@@ -337,10 +353,7 @@ class FileSystem:
         return len(old.past) - len(new.past)
 
     async def complete(self, path: str) -> int:
-        """Create missing replicas of chunks, of a file or of everything below a directory.
-
-        Returns how many were missing.
-        """
+        """Start creating the missing chunk replicas of a file or directory tree, and return how many were missing."""
         lacking = 0
         stack = [await self.tree.find(path)]
         keys: dict[str, None] = {}
@@ -365,7 +378,7 @@ class FileSystem:
         view = self._cls.view
         incomplete: dict[str, list[str]] = {}
         lacking = 0
-        # Members that are about to be online hold nothing yet, perhaps because they have new disks.
+        # Members that are about to come online hold nothing yet, perhaps because they have new disks.
         coming = len(view.online) + len(view.in_states(*WAITING))
         later = max(0, min(view.rings[GLOBAL_RING].replicas, coming) - len(view.online))
         for key, holders in (await self.replicas.holders(list(keys))).items():
@@ -374,12 +387,12 @@ class FileSystem:
             if missing:
                 lacking += missing
                 incomplete[key] = holders
-        for names, some in by_holders(incomplete):
-            await self.replicas.spread_now(some, names)
+        for names, batch in by_holders(incomplete):
+            await self.replicas.spread_now(batch, names)
         return lacking
 
     async def read_bytes(self, header: Header, offset: int, size: int) -> bytes:
-        """Bytes of the version that ``header`` describes.
+        """Return up to ``size`` bytes at ``offset`` of the file version that ``header`` describes.
 
         Raises ``Unavailable`` if a chunk cannot be read now, and ``Corrupt`` if no member has an intact copy.
         """
@@ -395,27 +408,31 @@ class FileSystem:
             raise damaged(header.path, error) from None
 
     async def _fetch(self, parts: Sequence[tuple[Chunk, int, int]]) -> bytes:
-        """The parts of a range as ``(chunk, from, to)``, in order."""
+        """Fetch the chunk ranges ``(chunk, from, to)`` concurrently, and return their bytes concatenated in order."""
         jobs = [partial(self.replicas.fetch, *part) for part in parts]
         return b"".join(await gather_bounded(jobs, CHUNKS_AHEAD))
 
     async def stream(self, header: Header, offset: int, size: int) -> AsyncGenerator[bytes, None]:
-        """The same, in pieces of at most a chunk. Each occupies a place (:mod:`.room`) until the next is read."""
+        """Yield a byte range of a file in blocks of at most one chunk.
+
+        Each large block holds a slot of the transfer budget (:mod:`gostore.services.fs.room`) until the next is
+        requested.
+        """
         end = min(offset + size, header.size)
         while offset < end:
             wanted = min(self._config.chunk_size_bytes, end - offset)
-            places = int(wanted > UNCOUNTED_BYTES)
-            if places:
+            slots = int(wanted > UNCOUNTED_BYTES)
+            if slots:
                 await self._room.take()
             try:
-                piece = await self.read_bytes(header, offset, wanted)
-                self.counts["read_bytes"] += len(piece)
-                offset += len(piece)
-                yield piece
-                del piece
+                block = await self.read_bytes(header, offset, wanted)
+                self.counts["read_bytes"] += len(block)
+                offset += len(block)
+                yield block
+                del block
             finally:
-                if places:
-                    self._room.give(places)
+                if slots:
+                    self._room.give(slots)
 
     async def read_file(self, path: str, offset: int, size: int, version: int) -> tuple[Header, bytes]:
         for attempt in range(1, READ_ATTEMPTS_MAX + 1):
@@ -423,13 +440,15 @@ class FileSystem:
             try:
                 return header, await self._read_at_once(header, offset, size)
             except (Unavailable, Corrupt):
-                # Were its chunks collected because it is no longer the newest version?
+                # Retry if the file was overwritten, because its old chunks may have been garbage-collected.
                 if attempt == READ_ATTEMPTS_MAX or (await self.find_file(path)).etag == header.etag:
                     raise
         raise AssertionError("unreachable")
 
     async def read_files(self, folder: str, names: Sequence[str]) -> list[tuple[Header, bytes] | None]:
-        """See :func:`.joint_read.read_together`."""
+        """Read several small files of one directory in a batch; see
+        :func:`gostore.services.fs.joint_read.read_together`.
+        """
         await self._reads.take()
         try:
             return await read_together(self.tree, self.replicas, folder, names, READ_SIZE_BYTES_MAX)
@@ -437,42 +456,49 @@ class FileSystem:
             self._reads.give()
 
     async def _read_at_once(self, header: Header, offset: int, size: int) -> bytes:
-        """As :meth:`read_bytes`, for many clients with limited memory."""
+        """Read a byte range like :meth:`read_bytes`, within the memory budget that concurrent reads share."""
         async with self._room_for(min(size, header.size - offset)):
             return await self.read_bytes(header, offset, size)
 
     async def read_parts(self, parts: Sequence[tuple[Chunk, int, int]]) -> bytes:
-        """The parts of a range as ``(chunk, from, to)``, in order. Raises ``Unavailable`` if a chunk cannot be read."""
+        """Return the concatenated bytes of the chunk ranges ``(chunk, from, to)``, within the read memory budget.
+
+        Raises ``Unavailable`` if a chunk cannot be read.
+        """
         async with self._room_for(sum(high - low for _, low, high in parts)):
             return await self._fetch(parts)
 
     @asynccontextmanager
     async def _room_for(self, size: int) -> AsyncIterator[None]:
-        """Reserve room for ``size`` bytes that a client reads. Raises ``Unavailable`` if there is none for too long."""
+        """Reserve memory budget for a client's read of ``size`` bytes, waiting if necessary.
+
+        Raises ``Unavailable`` if the call's deadline passes during the wait.
+        """
         if size <= UNCOUNTED_BYTES:
             yield
             return
         await self._reads.take()
         try:
-            asked = current_call.get()
-            if asked is not None and asked.deadline_s <= asyncio.get_running_loop().time():
-                raise Unavailable("nobody waits for this any more")
+            call = current_call.get()
+            if call is not None and call.deadline_s <= asyncio.get_running_loop().time():
+                raise Unavailable("the read's deadline passed while it waited for memory; try again")
             yield
         finally:
             self._reads.give()
 
     async def locate(self, path: str) -> dict[str, Any]:
-        """Where a file or directory is stored: its entry on the ring, and for each chunk the planned and the present
-        holders.
+        """Return where a file or directory is stored.
+
+        The result gives the ring token and owners of its entry, and the owners and current holders of each chunk.
         """
         header, directory_id = await self.tree.find_home(path)
         view = self._cls.view
-        place = directory_id.encode()
+        ring_key = directory_id.encode()
         holders = await self.replicas.holders([chunk.key for chunk in header.chunks])
         return {
             "path": header.path,
-            "token": f"{token_of(place):016x}",
-            "owners": [*view.resolve(place).owners],
+            "token": f"{token_of(ring_key):016x}",
+            "owners": [*view.resolve(ring_key).owners],
             "chunks": [
                 {
                     "chunk": chunk.key,
@@ -504,16 +530,16 @@ class FileSystem:
 
 
 def _version(header: Header, version: int) -> Header:
-    """The version of a file, also a former one. Raises ``Conflict``."""
-    found = next((one for one in (header, *header.past) if one.version == version), None)
-    if found is None:
+    """Return the header of the current or a previous ``version`` of a file. Raises ``Conflict`` if it is not kept."""
+    match = next((candidate for candidate in (header, *header.past) if candidate.version == version), None)
+    if match is None:
         kept = f"; {_kept(header)}" if header.past else ""
         raise Conflict(f"{header.path} has version {header.version} now, not {version}{kept}")
-    return found
+    return match
 
 
 def _kept(header: Header) -> str:
-    return f"kept are {', '.join(str(one.version) for one in (header, *header.past))}"
+    return f"kept are {', '.join(str(version.version) for version in (header, *header.past))}"
 
 
 def _life(view: View, name: str) -> int:

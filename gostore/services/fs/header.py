@@ -1,30 +1,30 @@
-"""Headers: what is known of a file or a directory without touching its data.
+"""Headers: the metadata of a file or directory, comparable to an inode.
 
-In db an entry is a map (readable in the container ``fs``), made by :meth:`Header.to_value`:
+:meth:`Header.to_value` stores a header as a map in the db container ``fs``, where it can be inspected:
 
 =========  ==============================  =====================================================
 field      of a file                       of a directory
 =========  ==============================  =====================================================
 kind       ``"file"``                      ``"dir"``
-mtime      hybrid stamp of the write       hybrid stamp of its creation
+mtime      hybrid timestamp of the write   hybrid timestamp of its creation
 type       MIME type
 size       bytes
 version    1, 2, ... since it was created
 checksum   sha256 of the content, 32 bytes
-write      id of the write that made it
-data       the content, when it is small
+write      ID of the write that made it
+data       the content, if it is small
 chunks     else ``[[sha256, size], ...]``
-past       former versions, newest first;
-           each as a file without a past
-id                                         the directory's id: its entries are ``"<id>/<name>"``
+past       earlier versions, newest first;
+           each as a file without ``past``
+id                                         the directory's ID: its entries are ``"<id>/<name>"``
 =========  ==============================  =====================================================
 
-Both may have attributes (:mod:`.attributes`). A symbolic link is a file of type ``inode/symlink`` whose content is the
-target. The checksum is empty when a part of a large file was changed in place: each chunk has its own, and the
-whole was not read.
+Both kinds may have attributes (:mod:`gostore.services.fs.attributes`). A symbolic link is a file of type
+``inode/symlink`` whose content is the target. The checksum is empty after a partial write to a large file, because the
+whole file was not read; each chunk still has its own checksum.
 
-The content is the concatenation of the chunks, in order. A chunk is named by the sha256 of its bytes, so a header that
-is known to be right proves every byte that it leads to.
+The content is the concatenation of the chunks. A chunk is named by the SHA-256 of its bytes, so a trusted header
+authenticates every byte of the file.
 """
 
 from __future__ import annotations
@@ -44,16 +44,19 @@ DEFAULT_TYPE: Final = "application/octet-stream"
 
 TYPE_SIZE_BYTES_MAX: Final = 255
 CHUNKS_MAX: Final = 24_000
-"""Of one header, with its former versions: 40 bytes each, which db's limit of a value (1 MiB) has room for."""
-# RFC 9110, sections 5.6.6 and 8.3.1: type "/" subtype *( OWS ";" OWS [ name "=" value ] ). Nothing that could end a
-# line of an HTTP header gets through. Blanks match in one way only, or a long line of them would take for ever.
+"""Maximum number of chunks in one header, including its previous versions.
+
+At 40 bytes each, they fit within db's limit of 1 MiB per value.
+"""
+# RFC 9110, sections 5.6.6 and 8.3.1: type "/" subtype *( OWS ";" OWS [ name "=" value ] ). The pattern rejects anything
+# that could end an HTTP header line. Whitespace matches unambiguously, to avoid catastrophic backtracking.
 _WORD = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]+"
 _PARAMETER = rf'{_WORD}=({_WORD}|"[ !#-\[\]-~]*")'
 _TYPE = re.compile(rf"{_WORD}/{_WORD}([ \t]*;([ \t]*{_PARAMETER})?)*([ \t]*;[ \t]*)?")
 
 
 def check_type(text: str) -> str:
-    """A MIME type; an empty one is ``application/octet-stream``. Raises ``BadRequest``."""
+    """Validate and return a MIME type; an empty one becomes ``application/octet-stream``. Raises ``BadRequest``."""
     if not text:
         return DEFAULT_TYPE
     if len(text) > TYPE_SIZE_BYTES_MAX or not _TYPE.fullmatch(text):
@@ -63,7 +66,7 @@ def check_type(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Chunk:
-    """A piece of a file's content. ``key``: sha256 of the bytes, 64 hexadecimal digits. ``size``: bytes."""
+    """A reference to one block of a file's content: its SHA-256 as 64 hex digits (``key``) and ``size`` in bytes."""
 
     key: str
     size: int
@@ -71,35 +74,38 @@ class Chunk:
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """Where the bytes of a file are: ``inline``, or in ``chunks`` (then ``inline`` is None)."""
+    """The content of a file: either the ``inline`` bytes, or a list of ``chunks`` (then ``inline`` is None)."""
 
     size: int
     checksum: str
-    """sha256 of all bytes, 64 hexadecimal digits; empty when they were not read together."""
+    """SHA-256 of the whole content as 64 hexadecimal digits, or empty after a partial write to a large file."""
     inline: bytes | None = None
     chunks: tuple[Chunk, ...] = ()
 
     def covering(self, offset: int, size: int) -> list[tuple[Chunk, int, int]]:
-        """``(chunk, from, to)`` for each chunk with bytes of ``offset <= position < offset + size``."""
-        found: list[tuple[Chunk, int, int]] = []
+        """Return ``(chunk, from, to)`` for each chunk that overlaps the ``size`` bytes at ``offset``.
+
+        ``from`` and ``to`` are offsets within the chunk.
+        """
+        ranges: list[tuple[Chunk, int, int]] = []
         start = 0
         for chunk in self.chunks:
             low, high = max(offset - start, 0), min(offset + size - start, chunk.size)
             if low < high:
-                found.append((chunk, low, high))
+                ranges.append((chunk, low, high))
             start += chunk.size
             if start >= offset + size:
                 break
-        return found
+        return ranges
 
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """A file (``content`` is set) or a directory (``directory_id`` is set)."""
+    """The metadata of a file (``content`` is set) or a directory (``directory_id`` is set), like an inode."""
 
     path: str
     mtime: int
-    """Hybrid logical stamp (``core.stamps``)."""
+    """The time of the write, as a hybrid logical clock timestamp (:mod:`gostore.core.stamps`)."""
     type: str = DIRECTORY_TYPE
     version: int = 1
     write_id: str = ""
@@ -107,7 +113,7 @@ class Header:
     directory_id: str = ""
     attributes: Attributes = NONE_SET
     past: tuple[Header, ...] = ()
-    """Former versions, newest first."""
+    """The headers of the file's retained previous versions, newest first."""
 
     @property
     def name(self) -> str:
@@ -119,7 +125,7 @@ class Header:
 
     @property
     def size(self) -> int:
-        """Bytes; 0 for a directory."""
+        """The size of the file in bytes, or 0 for a directory."""
         return self.content.size if self.content is not None else 0
 
     @property
@@ -127,27 +133,27 @@ class Header:
         return self.content.chunks if self.content is not None else ()
 
     def referenced(self) -> Iterator[Chunk]:
-        """The chunks of all versions: what must not be collected while this header exists."""
+        """Yield the chunks of all versions of the file, which must not be collected while this header exists."""
         for header in (self, *self.past):
             yield from header.chunks
 
     def size_in_db(self) -> int:
-        """Bytes, at most, of this version's value."""
+        """Return an upper bound on the bytes that this version takes in db, excluding previous versions."""
         inline = self.content.inline if self.content is not None else None
         meta = sum(4 * len(part) + 5 for item in self.attributes.meta.items() for part in item)
         return 600 + len(inline or b"") + 40 * len(self.chunks) + meta
 
     def alone(self) -> Header:
-        """Without former versions."""
+        """Return this header without its previous versions."""
         return replace(self, past=()) if self.past else self
 
     @property
     def etag(self) -> str:
-        """Changes with every write, also when a file or directory is deleted and made anew. Without quotes."""
+        """The HTTP entity tag, without quotes. It changes with every write, and when the entry is recreated."""
         return f"{self.version}-{self.write_id or self.directory_id}"
 
     def to_value(self) -> dict[str, Any]:
-        """The object in db."""
+        """Serialize the header to the map that is stored in db."""
         if self.content is None:
             return {"kind": "dir", "id": self.directory_id, "mtime": self.mtime, **self.attributes.to_value()}
         value: dict[str, Any] = {
@@ -170,7 +176,7 @@ class Header:
 
     @classmethod
     def from_value(cls, path: str, value: Any) -> Header:
-        """Raises ``Corrupt`` on anything that :meth:`to_value` did not make."""
+        """Parse a header from its value in db. Raises ``Corrupt`` if it is not valid output of :meth:`to_value`."""
         match value:
             case {"kind": "dir", "id": str(directory_id), "mtime": int(mtime)}:
                 attributes = Attributes.from_value(path, value)
@@ -189,13 +195,13 @@ class Header:
                 former = value.get("past", [])
                 if not isinstance(former, list):
                     raise Corrupt(f"{path}: its former versions are not an array: {former!r:.100}")
-                past = tuple(cls.from_value(path, one) for one in former)
+                past = tuple(cls.from_value(path, version_value) for version_value in former)
                 return cls(path, mtime, type_, version, write_id, content, attributes=attributes, past=past)
         raise Corrupt(f"{path}: its entry in db is not a header: {value!r:.200}")
 
     def to_wire(self) -> dict[str, Any]:
-        """What a client is told: everything but inline data. ``mtime_ms``: wall clock, since 1970."""
-        told: dict[str, Any] = {
+        """Serialize the header for a client, without inline data. ``mtime_ms`` is wall-clock time since 1970."""
+        wire: dict[str, Any] = {
             "path": self.path,
             "name": self.name,
             "exists": True,
@@ -210,14 +216,14 @@ class Header:
             **self.attributes.to_wire(),
         }
         if self.content is not None:
-            told["checksum"] = self.content.checksum
-            told["inline"] = self.content.inline is not None
-            told["chunks"] = [[chunk.key, chunk.size] for chunk in self.content.chunks]
-        return told
+            wire["checksum"] = self.content.checksum
+            wire["inline"] = self.content.inline is not None
+            wire["chunks"] = [[chunk.key, chunk.size] for chunk in self.content.chunks]
+        return wire
 
     def to_child(self) -> dict[str, Any]:
-        """A line of a directory listing."""
-        told = {
+        """Serialize the header in the short form that a directory listing uses."""
+        wire = {
             "name": self.name,
             "directory": self.is_directory,
             "type": self.type,
@@ -227,8 +233,8 @@ class Header:
             **self.attributes.to_wire(),
         }
         if self.content is not None and self.content.checksum:
-            told["checksum"] = self.content.checksum
-        return told
+            wire["checksum"] = self.content.checksum
+        return wire
 
 
 def _content(path: str, value: Any, size: int, checksum: str) -> Content:
@@ -243,15 +249,15 @@ def _content(path: str, value: Any, size: int, checksum: str) -> Content:
 
 
 def chunks_from_value(where: str, listed: Any) -> tuple[Chunk, ...]:
-    """``[[sha256, size], ...]`` as chunks. Raises ``Corrupt``."""
-    found: list[Chunk] = []
+    """Parse a stored ``[[sha256, size], ...]`` list into chunks. Raises ``Corrupt``, whose message names ``where``."""
+    chunks: list[Chunk] = []
     for item in listed:
         match item:
             case [bytes(key), int(size)] if len(key) == 32 and size > 0:
-                found.append(Chunk(key.hex(), size))
+                chunks.append(Chunk(key.hex(), size))
             case _:
                 raise Corrupt(f"{where}: not a chunk: {item!r:.100}")
-    return tuple(found)
+    return tuple(chunks)
 
 
 def chunks_to_value(chunks: tuple[Chunk, ...] | list[Chunk]) -> list[list[Any]]:
@@ -259,6 +265,6 @@ def chunks_to_value(chunks: tuple[Chunk, ...] | list[Chunk]) -> list[list[Any]]:
 
 
 def check(condition: Condition, path: str, header: Header | None) -> None:
-    """Raises ``PreconditionFailed`` unless the condition holds of what is at the path (None: nothing)."""
+    """Raise ``PreconditionFailed`` unless ``header`` satisfies ``condition``. None means that the path is absent."""
     if condition is not ALWAYS:
         condition.check(path, header.etag if header else None, stamp_wall_ms(header.mtime) if header else 0)

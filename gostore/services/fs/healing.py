@@ -1,10 +1,10 @@
-"""Damaged copies of chunks: replaced by intact ones, or known to be lost.
+"""Repair of corrupt chunks: replace a corrupt local copy with an intact one, or record the chunk as lost.
 
-Every read verifies what it reads, and scrubbing reads everything now and then (:mod:`.scrubber`). A copy that was found
-damaged is replaced as soon as another node delivers the right bytes. If none can, there are two cases. Some member did
-not answer: it is asked again. Or all have answered, and no copy is intact: the chunk is *lost*. Then nothing is left to
-repair, until the members change or the file is written again; operators are told which files need it
-(:mod:`.losses`).
+Every read verifies its chunk, and the scrubber periodically reads all chunks (:mod:`gostore.services.fs.scrubber`). A
+corrupt copy is replaced as soon as another node supplies the correct bytes. If no node does and some member did not
+reply, the repair is retried. If all members replied and no copy is intact, the chunk is *lost*. It cannot be repaired
+until the membership changes or the file is written again, and operators can list the affected files
+(:mod:`gostore.services.fs.losses`).
 """
 
 from __future__ import annotations
@@ -21,39 +21,42 @@ from gostore.services.fs.peers import gather_bounded
 from gostore.services.fs.replicas import Replicas
 
 PAUSE_S: Final = (0.5, 60.0)
-"""Before the others are asked again: from, doubling, to."""
+"""Initial and maximum backoff, in seconds, between attempts to fetch an intact copy of a corrupt chunk."""
 KNOWN_S: Final = 8.0
-"""Longest wait of a person who asks what is lost, while damaged copies are being healed."""
+"""Maximum seconds that a query for lost chunks waits for the repair attempts in progress."""
 
 
 class Healer:
-    """The damaged copies of one node. ``found``, ``healed``: how many there were since its start."""
+    """Replaces this node's corrupt chunk copies with intact ones from other nodes, in the background.
+
+    ``found`` and ``healed`` count the corrupt copies detected and replaced since the node started.
+    """
 
     def __init__(self, env: Env, holder: Holder, replicas: Replicas) -> None:
         self._env = env
         self._holder = holder
         self._replicas = replicas
-        # Chunk -> whether it is lost. Only for chunks that are held, so the blob store limits the number.
+        # Corrupt chunk -> whether it is lost. Only held chunks appear, so the blob store bounds the size.
         self._damaged: dict[str, bool] = {}
         self._wake = asyncio.Event()
-        self._asked = asyncio.Event()  # set while the others were asked about all that is damaged
+        self._asked = asyncio.Event()  # set once a repair has been attempted for every corrupt chunk
         self._asked.set()
         self.found = 0
         self.healed = 0
 
     @property
     def pending(self) -> int:
-        """Damaged copies that may still be replaced."""
+        """The number of corrupt copies on this node that may still be repaired."""
         return sum(not lost and self._holder.has(key) for key, lost in self._damaged.items())
 
     def lost(self) -> list[str]:
-        """Chunks with a damaged copy here, of which no member has an intact one."""
+        """Return the keys of the chunks that are corrupt here and of which no member has an intact copy."""
         return sorted(key for key, lost in self._damaged.items() if lost and self._holder.has(key))
 
     async def known(self, every: bool) -> list[str]:
-        """As :meth:`lost`, after the others were asked about what was just found damaged, but soon.
+        """Return :meth:`lost` after waiting up to ``KNOWN_S`` seconds for the repair attempts in progress.
 
-        ``every``: also damaged copies that may be replaced, for example when a member returns.
+        With ``every``, also return corrupt copies that may still be repaired, for example when a member returns.
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(KNOWN_S):
@@ -64,7 +67,7 @@ class Healer:
         return self._damaged.get(key, False)
 
     def heal(self, key: str) -> None:
-        """The copy of this node is damaged: replace it, in the background."""
+        """Record that this node's copy of a chunk is corrupt, and schedule its replacement."""
         if key not in self._damaged:
             self.found += 1
             self._damaged[key] = False
@@ -72,18 +75,18 @@ class Healer:
             self._asked.clear()
 
     def stored(self, key: str) -> None:
-        """The right bytes were stored here."""
+        """Clear a chunk's corrupt state, because a correct copy has been stored here."""
         self._damaged.pop(key, None)
 
     def view_changed(self) -> None:
-        """Another member may have intact copies."""
+        """Retry all corrupt chunks after a membership change, because another member may have intact copies."""
         self._damaged = {key: False for key in self._damaged if self._holder.has(key)}
         if self._damaged:
             self._wake.set()
             self._asked.clear()
 
     async def run(self) -> None:
-        """Heal until cancelled."""
+        """Repair corrupt copies as they are reported, retrying with backoff, until cancelled."""
         pause_s, longest_s = PAUSE_S
         while True:
             if not self.pending:
@@ -107,10 +110,10 @@ class Healer:
         except Corrupt as error:
             if key in self._damaged:
                 self._damaged[key] = True
-                log.error("a piece of a file is lost: %s. `gostore status` names the file", error)
+                log.error("a chunk of a file is lost: %s. `gostore status` names the file", error)
         except GoStoreError as error:
             log.warning("chunk %s is damaged here and could not be healed yet: %s", key, error)
         else:
             if self._damaged.pop(key, None) is not None:
                 self.healed += 1
-                log.warning("the disk had damaged chunk %s; it was replaced by an intact copy of another node", key)
+                log.warning("chunk %s was damaged on disk; it was replaced by an intact copy from another node", key)

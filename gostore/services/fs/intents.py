@@ -1,19 +1,19 @@
-"""Intents: what a writer stores in db before its chunks, so that they are not collected before the header names them.
+"""Write intents: db records that protect a writer's chunks from garbage collection until its header is committed.
 
-An intent is one or more objects of the container ``fs.intents`` with keys ``"<directory id>/<id>"``, in the same shard
-as the header to come (while its directory is missing, the root's). It lists the chunks that its writer is about to
-store, or to name in one more header (a copy); a growing file's intent is extended before each batch. It ends in one of
-two ways, and db decides which:
+An intent consists of one or more objects in the container ``fs.intents``. Their keys, ``"<directory id>/<id>"``, put
+them in the same shard as the future header (or in the root's shard if the directory is missing). The intent lists the
+chunks that the writer is about to store, or to reference from another header (a copy). For a streamed file it is
+extended before each batch. An intent ends in one of two ways, and db decides which:
 
-* *consumed*: the header's commit reads it and deletes it in the same transaction. From one moment to the next the
-  chunks are referenced by the header instead of the intent; there is no moment at which nothing references them.
-* *given up*: by its writer, or by anybody after the writer died. The header's commit, should it still come, then finds
-  the intent gone and fails; so a header never names chunks that may have been collected.
+* *Consumed*: the transaction that commits the header also reads and deletes the intent. The reference passes from the
+  intent to the header atomically, so the chunks are never unreferenced.
+* *Given up* (aborted) by its writer, or by any node after the writer has died. A late commit of the header then finds
+  the intent missing and fails, so a header never names chunks that may have been collected.
 
-No clock decides that a writer is dead. The writer's node keeps a table of the intents that it works on; the collector
-asks that node. A node that does not know the intent will never consume it (a restarted node has an empty
-table); of a node that is not online it may be untrue, but giving the intent up is safe in any case: it costs a slow
-writer its write, never a file its data.
+No clock decides that a writer is dead. The writer's node keeps a table of its open intents, and the collector queries
+that node. A node that does not know an intent will never consume it (a restarted node has an empty table). An offline
+node may still be working on its intents, but aborting them is always safe: a slow writer loses its write, but no file
+loses data.
 """
 
 from __future__ import annotations
@@ -29,17 +29,20 @@ from gostore.services.fs.logs import INTENTS, entry_key
 from gostore.services.fs.transactions import Transactions
 
 INTENTS_OPEN_MAX: Final = 1024
-"""Writes with chunks under way on one node; more are refused."""
+"""Maximum number of chunked writes in flight on one node. Further writes are rejected."""
 
 
 PART_CHUNKS_MAX: Final = 256
-"""Chunks in one object of an intent. A growing file's intent writes its last object again and again: more would make
-that the larger part of the log, fewer make more objects for the header's transaction."""
+"""Maximum number of chunks listed in one db object of an intent.
+
+A streamed file rewrites the last object of its intent repeatedly. With a higher value these rewrites would dominate the
+log; a lower value adds more objects to the header's transaction.
+"""
 
 
 @dataclass(slots=True, eq=False)
 class _Part:
-    """An object in db. ``version``: of it there; 0 before the first commit."""
+    """One db object of an intent. ``version`` is its version in db, or 0 before its first commit."""
 
     key: str
     version: int = 0
@@ -48,9 +51,10 @@ class _Part:
 
 @dataclass(slots=True, eq=False)
 class Intent:
-    """A write under way: one object in db for every :data:`PART_CHUNKS_MAX` chunks.
+    """The intent of one write in flight, which protects the write's chunks from garbage collection.
 
-    ``doubtful``: a commit that needed it has failed.
+    It has one db object per :data:`PART_CHUNKS_MAX` chunks. ``doubtful`` is set once a commit has tried to consume it,
+    so a retry must first check that it still exists.
     """
 
     directory_id: str
@@ -59,7 +63,7 @@ class Intent:
 
 
 class Intents:
-    """The intents of one node."""
+    """Opens, extends, consumes and aborts this node's write intents, and tracks which of them are open."""
 
     def __init__(self, node: str, kv: KeyValue, transactions: Transactions) -> None:
         self._node = node
@@ -72,11 +76,11 @@ class Intents:
         return self._count
 
     def known(self, key: str) -> bool:
-        """Whether this node still works on an intent; once False for a key, then for ever."""
+        """Return whether this node is still working on the intent ``key``. Once False, it stays False."""
         return key in self._open
 
     async def open(self, directory_id: str, chunks: Sequence[Chunk]) -> Intent:
-        """Commit an intent to store ``chunks``. Raises ``Unavailable`` when too many are open."""
+        """Commit and return a new intent to store ``chunks``. Raises ``Unavailable`` if too many are open."""
         if self._count >= INTENTS_OPEN_MAX:
             raise Unavailable(f"{self._node} has {INTENTS_OPEN_MAX} writes in progress; try again")
         intent = Intent(directory_id)
@@ -89,28 +93,31 @@ class Intents:
         return intent
 
     async def extend(self, intent: Intent, chunks: Sequence[Chunk]) -> None:
-        """Add chunks, before they are stored. Raises ``Unavailable`` when a collection gave the intent up."""
+        """Add chunks to an intent before they are stored. Raises ``Unavailable`` if a collection has aborted it."""
         rest = list(chunks)
         while rest:
             if not intent.parts or len(intent.parts[-1].chunks) >= PART_CHUNKS_MAX:
                 part = _Part(entry_key(intent.directory_id, self._transactions.new_id()))
-                # Known before it can be seen in db, so that it never looks like a dead writer's.
+                # Register the key before it is visible in db, so that it never looks like a dead writer's intent.
                 self._open[part.key] = None
                 intent.parts.append(part)
             part = intent.parts[-1]
-            room = PART_CHUNKS_MAX - len(part.chunks)
-            part.chunks += rest[:room]
-            del rest[:room]
+            capacity = PART_CHUNKS_MAX - len(part.chunks)
+            part.chunks += rest[:capacity]
+            del rest[:capacity]
             value = {"node": self._node, "chunks": chunks_to_value(part.chunks)}
             read = PointRead(INTENTS, part.key, part.version)
             try:
-                done = await self._transactions.commit([read], [Write("set", INTENTS, part.key, value)])
+                committed = await self._transactions.commit([read], [Write("set", INTENTS, part.key, value)])
             except Conflict:
                 raise _given_up(part) from None
-            part.version = done.version
+            part.version = committed.version
 
     async def consume(self, intent: Intent) -> tuple[list[Read], list[Write]]:
-        """The part of the header's transaction that ends the intent. Raises ``Unavailable`` when it is gone already."""
+        """Return the reads and writes that delete the intent in the transaction that commits the header.
+
+        Raises ``Unavailable`` if the intent is found to have been aborted.
+        """
         if intent.doubtful:
             for part in intent.parts:
                 if (await self._kv.get(INTENTS, part.key)).version != part.version:
@@ -122,16 +129,19 @@ class Intents:
         )
 
     def consumed(self, intent: Intent) -> None:
-        """The header's commit went through."""
+        """Close an intent after the transaction that consumed it has committed."""
         self._close(intent)
 
     async def give_up(self, intent: Intent) -> None:
-        """The write failed: its chunks may be collected. What db refuses now, a collection does later."""
+        """Abort the intent of a failed write, so that its chunks can be collected.
+
+        If the deletion in db fails, a later garbage collection deletes the intent.
+        """
         self._close(intent)
         try:
             await self._transactions.commit([], [Write("delete", INTENTS, part.key) for part in intent.parts])
         except GoStoreError:
-            # No node knows the intent any more: the next collection gives it up.
+            # No node knows the intent any more, so the next collection deletes it.
             return
 
     def _close(self, intent: Intent) -> None:

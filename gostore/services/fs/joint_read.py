@@ -1,8 +1,8 @@
-"""Small files of one directory, read in one call: the headers with one scan, the chunks with one call to each node.
+"""Batched reads of small files in one directory: one scan for the headers, and one call per node for the chunks.
 
-Alone, each file costs a call to its directory's shard and one to a holder of its chunk. Some names get no answer here:
-missing files, directories, and files beyond the size of one answer. The client reads these one by one, so that an error
-or a large file concerns only its own name.
+Read individually, each file costs one call to its directory's shard and one to a holder of its chunk. A batch skips
+missing files, directories, and files that do not fit in the reply. The client reads these individually, so that an
+error or a large file affects only that name.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from gostore.services.fs.peers import gather_bounded
 from gostore.services.fs.replicas import Replicas
 
 FILES_MAX: Final = 256
-"""In one call."""
+"""Maximum number of files in one batched read."""
 
 
 async def headers_of(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str, Header]:
-    """The headers of the files with these names in a directory; the others are left out.
+    """Return the headers of the files ``wanted`` in ``folder``, by name, omitting missing names and directories.
 
-    Raises ``NotFound``, ``NotADirectory`` and what db raises.
+    Raises ``NotFound``, ``NotADirectory`` and the errors of db.
     """
     names = tree.parts(folder)
     await tree.ready()
@@ -35,12 +35,12 @@ async def headers_of(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str
     async def read(directory_id: str) -> dict[str, Value]:
         keys = {entry_key(directory_id, name): name for name in sorted(set(wanted))}
         first = next(iter(keys))
-        # A client that copies a directory asks for names that follow each other.
+        # A client that copies a directory requests consecutive names, so one scan usually covers them.
         page = await tree.kv.scan(ENTRIES, own_key(directory_id), start=first, limit=len(keys))
-        found = {keys[entry.key]: entry.value for entry in page.entries if entry.key in keys}
+        scanned = {keys[entry.key]: entry.value for entry in page.entries if entry.key in keys}
         later = [key for key in keys if page.next_start is not None and key >= page.next_start]
         others = await gather_bounded([partial(tree.kv.get, ENTRIES, key) for key in later])
-        return found | {keys[key]: entry.value for key, entry in zip(later, others, strict=True) if entry.found}
+        return scanned | {keys[key]: entry.value for key, entry in zip(later, others, strict=True) if entry.found}
 
     values = await tree.retry(lambda: tree.lookup.at(names, read), names)
     where = paths.join(names)
@@ -49,38 +49,41 @@ async def headers_of(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str
 
 
 async def contents_of(replicas: Replicas, headers: Sequence[Header]) -> list[bytes | None]:
-    """The whole content of each file; None if a chunk cannot be had now."""
+    """Return the whole content of each file, or None for a file of which a chunk is currently unavailable."""
     chunks = await replicas.fetch_some([chunk for header in headers for chunk in header.chunks])
-    found: list[bytes | None] = []
+    contents: list[bytes | None] = []
     for header in headers:
         content = header.content
         assert content is not None, "these are files"
         if content.inline is not None:
-            found.append(content.inline)
+            contents.append(content.inline)
         elif all(chunk.key in chunks for chunk in content.chunks):
-            found.append(b"".join(chunks[chunk.key] for chunk in content.chunks))
+            contents.append(b"".join(chunks[chunk.key] for chunk in content.chunks))
         else:
-            found.append(None)
-    return found
+            contents.append(None)
+    return contents
 
 
 async def read_together(
     tree: Tree, replicas: Replicas, folder: str, names: Sequence[str], size_bytes_max: int
 ) -> list[tuple[Header, bytes] | None]:
-    """For each name the file, or None if the client is to read it alone. Together at most ``size_bytes_max``."""
+    """Read several small files of one directory, up to ``size_bytes_max`` bytes in total.
+
+    Returns ``(header, content)`` for each name, or None if the client must read that file individually.
+    """
     try:
         headers = await headers_of(tree, folder, names)
     except GoStoreError:
         return [None] * len(names)
     chosen: dict[str, Header] = {}
-    room = size_bytes_max
+    budget = size_bytes_max
     for name in names:
         header = headers.get(name)
-        if header is not None and name not in chosen and header.size <= room:
+        if header is not None and name not in chosen and header.size <= budget:
             chosen[name] = header
-            room -= header.size
+            budget -= header.size
     contents = await contents_of(replicas, list(chosen.values()))
-    found = {
+    files = {
         name: (header, data) for (name, header), data in zip(chosen.items(), contents, strict=True) if data is not None
     }
-    return [found.pop(name, None) for name in names]
+    return [files.pop(name, None) for name in names]

@@ -1,11 +1,11 @@
-"""The directories of a tree, many in one answer: a client that copies or compares a tree needs all of them.
+"""Batched, recursive listing of directories, for clients that copy or compare a whole tree.
 
-Alone, each directory costs a call to a node, and one of that node to the leader of the directory's shard, with a look
-whether a directory above was renamed. Here, the node goes on by itself to the directories that it finds and leads, by
-their ids. The others are left to the client, who asks their leaders. So no header travels between nodes with the small
-content that it holds, and all nodes work at the same time.
+Listed individually, each directory costs a call to a node, a call from that node to the leader of the directory's
+shard, and a check for renamed ancestors. Here, the node descends by ID into the subdirectories whose shards it leads.
+It returns the others to the client, which sends them to their leaders. Headers with inline content are therefore not
+sent between nodes, and all nodes work in parallel.
 
-An entry is an array, of what a comparison with a local file needs and nothing else: see :func:`entry_of`.
+Each entry is an array of only the fields needed for a comparison with a local file: see :func:`entry_of`.
 """
 
 from __future__ import annotations
@@ -26,19 +26,25 @@ from gostore.services.fs.logs import ENTRIES, own_key
 from gostore.services.fs.peers import gather_bounded
 
 FOLDERS_MAX: Final = 256
-"""Directories that one call may name."""
+"""Maximum number of directories that one batched listing request may name."""
 AT_ONCE: Final = 256
-"""Directories that are read at the same time. More: fewer messages; fewer: others wait less for this node."""
+"""Number of directories that a batched listing scans in one step.
+
+A higher value needs fewer messages; a lower value delays other requests to this node less.
+"""
 ENTRIES_MAX: Final = 4096
-"""An answer ends when it has so many. More: fewer calls; fewer: smaller messages (an entry takes some 80 bytes)."""
+"""Number of entries at which a batched listing ends its reply.
+
+A higher value needs fewer calls; a lower value gives smaller messages (about 80 bytes per entry).
+"""
 ANSWER_S: Final = 0.3
-"""And after this time at the next chance, so that several nodes share the work."""
+"""Seconds after which a batched listing replies with a partial result, so that several nodes share the work."""
 LOOKED_UP_AT_ONCE: Final = 16
-"""Of those whose ids are not known."""
+"""Maximum number of concurrent path lookups for directories whose IDs a listing request did not supply."""
 
 
 class Unlisted(NamedTuple):
-    """A directory that is to be listed, from the entry ``start`` on. ``directory_id``: empty if it is not known."""
+    """A directory that remains to be listed, from the entry ``start``. ``directory_id`` is empty if it is unknown."""
 
     path: str
     directory_id: str = ""
@@ -50,11 +56,11 @@ def is_unlisted(wire: Any) -> bool:
 
 
 def entry_of(name: str, value: Any) -> list[Any]:
-    """``[kind, name, mode, modified, size, mtime_ms, checksum]`` of a file's header in db; of a directory's, the first
-    four.
+    """Convert a header's db value to the listing entry ``[kind, name, mode, modified, size, mtime_ms, checksum]``.
 
-    ``kind``: ``dir``, ``file`` or ``link``. ``mode`` and ``modified``: as in :mod:`.attributes`, null if there is none.
-    Raises what Python does if it is no header.
+    A directory gets only the first four fields. ``kind`` is ``dir``, ``file`` or ``link``. ``mode`` and ``modified``
+    are as in :mod:`gostore.services.fs.attributes`, or null if unset. Raises ``KeyError`` or ``TypeError`` if ``value``
+    is not a header.
     """
     kind = "dir" if value["kind"] == "dir" else "link" if value["type"] == LINK_TYPE else "file"
     about = [kind, name, value.get("mode"), value.get("modified_ns", value.get("modified_far"))]
@@ -64,40 +70,40 @@ def entry_of(name: str, value: Any) -> list[Any]:
 
 
 async def list_together(tree: Tree, places: Sequence[Unlisted]) -> dict[str, Any]:
-    """The entries of these directories, and of those below them that this node leads, for as long as there is room.
+    """List the directories ``places`` and the subdirectories that this node leads, until a size or time limit.
 
-    ``folders``: ``[path, entries | null]`` each; null: it is not there. One with many entries comes several times.
-    ``left``: the places that are still to be listed.
+    In the result, ``folders`` holds ``[path, entries]`` pairs, where ``entries`` is null if the directory does not
+    exist. A large directory may appear several times. ``left`` holds the directories that remain to be listed.
     """
-    found: list[list[Any]] = []
-    room = ENTRIES_MAX
+    listed: list[list[Any]] = []
+    budget = ENTRIES_MAX
     waiting = deque(places)
     others: list[Unlisted] = []
     loop = asyncio.get_running_loop()
     end_s = loop.time() + ANSWER_S
-    while waiting and room > 0 and loop.time() < end_s:
-        some = [waiting.popleft() for _ in range(min(len(waiting), AT_ONCE))]
-        for place, part in await _read(tree, some, room):
+    while waiting and budget > 0 and loop.time() < end_s:
+        batch = [waiting.popleft() for _ in range(min(len(waiting), AT_ONCE))]
+        for directory, part in await _read(tree, batch, budget):
             if part is None:
-                waiting.appendleft(place)
+                waiting.appendleft(directory)
                 continue
-            entries, below = _entries(place, part.rows)
-            gone = not part.rows and not place.start  # not even its own object is there
-            found.append([place.path, None if gone else entries])
-            room -= len(entries)
+            entries, below = _entries(directory, part.rows)
+            gone = not part.rows and not directory.start  # even the directory's own object is missing
+            listed.append([directory.path, None if gone else entries])
+            budget -= len(entries)
             for folder in below:
                 (waiting if tree.kv.leads(ENTRIES, own_key(folder.directory_id)) else others).append(folder)
             if part.next_start is not None:
-                waiting.append(place._replace(start=part.next_start[len(own_key(place.directory_id)) :]))
-            await asyncio.sleep(0)  # other requests have their turn
-    return {"folders": found, "left": [list(place) for place in (*waiting, *others)]}
+                waiting.append(directory._replace(start=part.next_start[len(own_key(directory.directory_id)) :]))
+            await asyncio.sleep(0)  # let other requests run
+    return {"folders": listed, "left": [list(directory) for directory in (*waiting, *others)]}
 
 
-def _entries(place: Unlisted, rows: Sequence[tuple[str, int, bytes]]) -> tuple[list[list[Any]], list[Unlisted]]:
-    """The entries in these rows, and the directories among them. Raises ``Corrupt``."""
+def _entries(directory: Unlisted, rows: Sequence[tuple[str, int, bytes]]) -> tuple[list[list[Any]], list[Unlisted]]:
+    """Convert scanned db rows to listing entries, and also return the subdirectories. Raises ``Corrupt``."""
     entries: list[list[Any]] = []
     below: list[Unlisted] = []
-    base, skip = place.path.rstrip("/"), len(own_key(place.directory_id))
+    base, skip = directory.path.rstrip("/"), len(own_key(directory.directory_id))
     for key, _, packed in rows:
         if not (name := key[skip:]):
             continue  # the directory's own object
@@ -114,18 +120,21 @@ def _entries(place: Unlisted, rows: Sequence[tuple[str, int, bytes]]) -> tuple[l
     return entries, below
 
 
-async def _read(tree: Tree, places: Sequence[Unlisted], limit: int) -> list[tuple[Unlisted, Rows | None]]:
-    """What is in each of them, with its id; None if there was no room. What is not there has no rows."""
-    unknown = [place for place in places if not place.directory_id]
-    found = await gather_bounded([partial(_look_up, tree, place) for place in unknown], LOOKED_UP_AT_ONCE)
-    known = [place for place in places if place.directory_id]
+async def _read(tree: Tree, directories: Sequence[Unlisted], limit: int) -> list[tuple[Unlisted, Rows | None]]:
+    """Scan one page of each directory, and return pairs of the directory (with its ID resolved) and its rows.
+
+    The rows are None if ``limit`` was exhausted before that directory, and empty if it does not exist.
+    """
+    unknown = [directory for directory in directories if not directory.directory_id]
+    pages = await gather_bounded([partial(_look_up, tree, directory) for directory in unknown], LOOKED_UP_AT_ONCE)
+    known = [directory for directory in directories if directory.directory_id]
     if known:
-        found += zip(known, await _scan(tree, known, limit), strict=True)
-    return found
+        pages += zip(known, await _scan(tree, known, limit), strict=True)
+    return pages
 
 
-async def _scan(tree: Tree, places: Sequence[Unlisted], limit: int) -> list[Rows | None]:
-    keys = [(prefix := own_key(place.directory_id), prefix + place.start) for place in places]
+async def _scan(tree: Tree, directories: Sequence[Unlisted], limit: int) -> list[Rows | None]:
+    keys = [(prefix := own_key(directory.directory_id), prefix + directory.start) for directory in directories]
     while True:
         try:
             return await tree.kv.scan_each(ENTRIES, keys, limit=limit)
@@ -135,13 +144,13 @@ async def _scan(tree: Tree, places: Sequence[Unlisted], limit: int) -> list[Rows
             limit //= 2
 
 
-async def _look_up(tree: Tree, place: Unlisted) -> tuple[Unlisted, Rows]:
-    names = tree.parts(place.path)
+async def _look_up(tree: Tree, directory: Unlisted) -> tuple[Unlisted, Rows]:
+    names = tree.parts(directory.path)
 
     async def read(directory_id: str) -> tuple[Unlisted, Rows]:
-        known = place._replace(directory_id=directory_id)
+        known = directory._replace(directory_id=directory_id)
         (part,) = await _scan(tree, [known], ENTRIES_MAX)
-        assert part is not None, "there is room for the first place"
+        assert part is not None, "the limit always admits the first directory"
         if not part.rows:
             await tree.lookup.own_version(directory_id, names, trust=False)
         return known, part
@@ -150,4 +159,4 @@ async def _look_up(tree: Tree, place: Unlisted) -> tuple[Unlisted, Rows]:
     try:
         return await tree.retry(lambda: tree.lookup.at(names, read), names)
     except (NotFound, NotADirectory):
-        return place, Rows((), None)
+        return directory, Rows((), None)

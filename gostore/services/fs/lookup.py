@@ -1,11 +1,10 @@
-"""From a path to the id of its directory, with a cache of the way there.
+"""Path resolution: translates a path to a directory ID, with a cache of directory links.
 
-An entry found through a cached link is valid because of two facts. An id is never used again, and whatever exists is
-reachable (:mod:`.directory`): so a directory that was removed has neither its own object nor entries left. And a
-directory that was *renamed* is noticed: every such rename changes one object (:data:`MOVED`), which each operation
-reads while it reads what it came for. If that has another version than when the links were learnt, they are forgotten
-and the operation begins anew. As on any POSIX system, an operation applies to the directory to which the path led at
-some moment of the call.
+Two facts make it safe to use a cached link. First, IDs are never reused and everything that exists is reachable
+(:mod:`gostore.services.fs.directory`), so a removed directory has neither its own object nor any entries. Second, every
+rename of a directory increments one counter object (:data:`MOVED`), which each operation reads concurrently with its
+other reads. If the counter has changed since the links were cached, the cache is cleared and the operation restarts. As
+on any POSIX system, an operation applies to the directory to which the path referred at some instant during the call.
 """
 
 from __future__ import annotations
@@ -29,18 +28,18 @@ from gostore.services.fs.transactions import ClientRequest, Transactions
 T = TypeVar("T")
 
 MOVED: Final = "directories/renamed"
-"""The key, in the container of the intents, of the number of renames of directories so far."""
+"""Key, in the intents container, of the cluster-wide counter of directory renames, which invalidates path caches."""
 
 LINKS_CACHED_MAX: Final = 4096
-"""Directories remembered by a node, about 300 bytes each."""
+"""Maximum number of directories in a node's path lookup cache, at about 300 bytes each."""
 MADE_TOGETHER: Final = 128
-"""Directories that one transaction makes: two writes each, well below db's limit."""
+"""Maximum number of directories created in one transaction. At two writes each, this is well below db's limit."""
 
 
 class _Missing(NotFound):
-    """A directory on the way is missing: the one at ``names[:depth + 1]``, in the directory ``parent_id``.
+    """Raised during path resolution if the directory ``names[:depth + 1]`` is missing from its parent ``parent_id``.
 
-    ``moves``: the state of the renames when that was found.
+    ``moves`` is the version of the rename counter at the time of the lookup.
     """
 
     def __init__(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> None:
@@ -52,9 +51,10 @@ class _Missing(NotFound):
 
 @dataclass(frozen=True, slots=True)
 class Making:
-    """Missing directories that a transaction makes with what is to be in them, so that none of them stays empty.
+    """The reads and writes that create missing parent directories in the same transaction as their first entry.
 
-    ``links``: parent id, name and id of each. ``moves``: see :attr:`Lookup.moves`.
+    A failed write therefore leaves no empty directories. ``links`` holds ``(parent ID, name, ID)`` for each directory.
+    For ``moves``, see :attr:`Lookup.moves`.
     """
 
     reads: tuple[Read, ...]
@@ -64,30 +64,31 @@ class Making:
 
     @property
     def directory_id(self) -> str:
-        """The id of the last."""
+        """The ID of the innermost directory to be created."""
         return self.links[-1][2]
 
 
 class Lookup:
-    """The ways of one node."""
+    """Resolves paths to directory IDs on one node, using an LRU cache that directory renames invalidate."""
 
     def __init__(self, kv: KeyValue, transactions: Transactions) -> None:
         self._kv = kv
         self._transactions = transactions
         self._moves = -1
-        """Version of the object :data:`MOVED` since which all cached links were learnt; -1: not read yet."""
+        """Version of the rename counter (:data:`MOVED`) for which the cache is valid, or -1 before the first read."""
         self._links: OrderedDict[tuple[str, str], str] = OrderedDict()
         self._own: OrderedDict[str, int] = OrderedDict()
 
     async def ready(self) -> None:
-        """Learn which renames have been before anything is cached."""
+        """Read the rename counter if this has not been done yet. Call this before anything is cached."""
         if self._moves < 0:
             await self.learn_moves()
 
     async def at(self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]) -> T:
-        """What ``job`` gives, called with the id of the directory at ``names``.
+        """Resolve the directory ``names``, call ``job`` with its ID, and return the job's result.
 
-        ``job`` only reads. Raises what it raises, and ``NotFound``, ``NotADirectory``, ``Conflict`` (begin anew).
+        ``job`` must only read. Raises its errors, ``NotFound``, ``NotADirectory``, or ``Conflict`` if the caller must
+        retry.
         """
         try:
             return await self._at(names, job)
@@ -99,12 +100,12 @@ class Lookup:
         if not names:
             return await job(ROOT_ID)
         reading = self._walk_and(names, job, moves)
-        found, moved = await asyncio.gather(reading, self._confirm(moves), return_exceptions=True)
-        if isinstance(moved, BaseException):  # whatever was found, it may have been elsewhere
+        result, moved = await asyncio.gather(reading, self._confirm(moves), return_exceptions=True)
+        if isinstance(moved, BaseException):  # after a rename, the result may come from the wrong directory
             raise moved
-        if isinstance(found, BaseException):
-            raise found
-        return found
+        if isinstance(result, BaseException):
+            raise result
+        return result
 
     async def _walk_and(self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]], moves: int) -> T:
         return await job(await self._walk(names, moves))
@@ -112,20 +113,26 @@ class Lookup:
     async def at_or_making(
         self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]
     ) -> tuple[T | None, Making | None]:
-        """As :meth:`at`; if the directory is missing, what a transaction must contain to make it, and its parents."""
+        """Like :meth:`at`, but plan the creation of the directory and its parents if they are missing.
+
+        Returns ``(result, None)`` if the directory exists, and otherwise ``(None, plan)``.
+        """
         try:
             return await self._at(names, job), None
         except _Missing as missing:
             parent_id, depth = missing.parent_id, missing.depth
             while len(names) - depth > MADE_TOGETHER:  # too many for one transaction
-                made = await self._making(names[: depth + MADE_TOGETHER], parent_id, depth, missing.moves)
-                await self._transactions.commit(made.reads, made.writes)
-                self.made(made)
-                parent_id, depth = made.directory_id, depth + MADE_TOGETHER
+                pending = await self._making(names[: depth + MADE_TOGETHER], parent_id, depth, missing.moves)
+                await self._transactions.commit(pending.reads, pending.writes)
+                self.made(pending)
+                parent_id, depth = pending.directory_id, depth + MADE_TOGETHER
             return None, await self._making(names, parent_id, depth, missing.moves)
 
     async def _making(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> Making:
-        """Of the directories ``names[:depth + 1]`` and so on, each in the one before. Raises ``Conflict``."""
+        """Plan the creation of the nested directories from ``names[:depth + 1]`` down to ``names``.
+
+        Raises ``Conflict`` if their parent has been removed.
+        """
         own = await self.own_version(parent_id, names[:depth])
         reads = PointRead(ENTRIES, own_key(parent_id), own), PointRead(ENTRIES, entry_key(parent_id, names[depth]), 0)
         writes: list[Write] = []
@@ -137,50 +144,51 @@ class Lookup:
         return Making(reads, tuple(writes), tuple(links), moves)
 
     def made(self, making: Making) -> None:
-        """Its transaction was committed."""
+        """Cache the links of newly created directories, after the transaction for ``making`` has committed."""
         for link in making.links:
             self._remember(*link, making.moves)
 
     @property
     def moves(self) -> int:
-        """The state of the cluster's renames that is known here: give it to :meth:`moved`."""
+        """The version of the directory rename counter that this node last read. Pass it to :meth:`moved`."""
         return self._moves
 
     async def moved(self, moves: int) -> tuple[list[Read], list[Write]]:
-        """The part of a transaction that renames a directory: no other was renamed since ``moves`` was taken.
+        """Return the reads and writes that a directory rename needs to check and increment the rename counter.
 
-        So the ways that were looked up since then are right, and two renames never make a circle. Raises ``Conflict``.
+        They ensure that no other directory was renamed since ``moves`` was read. The paths resolved since then are
+        therefore still valid, and two concurrent renames cannot create a cycle. Raises ``Conflict``.
         """
         await self._confirm(moves)
         return [PointRead(INTENTS, MOVED, moves)], [Write("add", INTENTS, MOVED, 1)]
 
     async def _confirm(self, moves: int) -> None:
-        """Raises ``Conflict`` when a directory was renamed after links were learnt."""
+        """Raise ``Conflict`` if a directory has been renamed since the rename counter had the version ``moves``."""
         if await self.learn_moves() != moves:
             raise Conflict("a directory was renamed meanwhile")
 
     async def learn_moves(self) -> int:
-        """The present state of the cluster's renames. If there were new ones, the cached links are forgotten."""
-        found = await self._kv.get(INTENTS, MOVED)
-        if found.version > self._moves:
+        """Read and return the current version of the rename counter, and clear the cache if it has advanced."""
+        counter = await self._kv.get(INTENTS, MOVED)
+        if counter.version > self._moves:
             self._links.clear()
             self._own.clear()
-            self._moves = found.version
-        return found.version
+            self._moves = counter.version
+        return counter.version
 
     async def _walk(self, names: tuple[str, ...], moves: int) -> str:
         directory_id = ROOT_ID
         depth = 0
         while depth < len(names):
             name, here = names[depth], names[: depth + 1]
-            known = self._links.get((directory_id, name))
-            if known is not None:
+            cached = self._links.get((directory_id, name))
+            if cached is not None:
                 self._links.move_to_end((directory_id, name))
-                directory_id, depth = known, depth + 1
+                directory_id, depth = cached, depth + 1
                 continue
-            found = await self._kv.get(ENTRIES, entry_key(directory_id, name))
-            if found.found:
-                header = Header.from_value(paths.join(here), found.value)
+            entry = await self._kv.get(ENTRIES, entry_key(directory_id, name))
+            if entry.found:
+                header = Header.from_value(paths.join(here), entry.value)
                 if not header.is_directory:
                     raise NotADirectory(f"{header.path} is a file, not a directory")
                 self._remember(directory_id, name, header.directory_id, moves)
@@ -193,10 +201,10 @@ class Lookup:
     async def make_all(
         self, wanted: Mapping[tuple[str, ...], Attributes], request: ClientRequest | None = None
     ) -> dict[tuple[str, ...], Header]:
-        """Make the directories at these paths, and their missing parents, in one transaction; one attempt.
+        """Create the directories ``wanted`` and their missing parents in one transaction, without retrying.
 
-        Returns what is at the paths now: a new or older directory, or a file. A path is missing when a file is above
-        it, or when :data:`MADE_TOGETHER` were made. Raises ``Conflict``.
+        Returns the header now at each path: a new directory, an existing one, or a file. A path is omitted if one of
+        its ancestors is a file, or if :data:`MADE_TOGETHER` directories were already created. Raises ``Conflict``.
         """
         moves = self._moves
         levels: dict[int, dict[tuple[str, ...], None]] = {}
@@ -204,46 +212,46 @@ class Lookup:
             for depth in range(1, len(names) + 1):
                 levels.setdefault(depth, {})[names[:depth]] = None
         ids: dict[tuple[str, ...], str] = {(): ROOT_ID}
-        found: dict[tuple[str, ...], Header] = {}
-        made: dict[tuple[str, ...], Header] = {}
+        existing: dict[tuple[str, ...], Header] = {}
+        created: dict[tuple[str, ...], Header] = {}
         reads: dict[str, Read] = {}
         writes: list[Write] = []
         for _, level in sorted(levels.items()):
-            # A new directory is empty, so only the others have to be asked.
-            asked = [names for names in level if names[:-1] in ids and names[:-1] not in made]
-            keys = {names: entry_key(ids[names[:-1]], names[-1]) for names in asked}
+            # A new directory is empty, so only entries of existing directories have to be read.
+            to_read = [names for names in level if names[:-1] in ids and names[:-1] not in created]
+            keys = {names: entry_key(ids[names[:-1]], names[-1]) for names in to_read}
             entries = await gather_bounded([partial(self._kv.get, ENTRIES, key) for key in keys.values()])
-            for names, entry in zip(asked, entries, strict=True):
+            for names, entry in zip(to_read, entries, strict=True):
                 if entry.found:
-                    found[names] = header = Header.from_value(paths.join(names), entry.value)
+                    existing[names] = header = Header.from_value(paths.join(names), entry.value)
                     if header.is_directory:
                         ids[names] = header.directory_id
             for names in level:
                 above = names[:-1]
-                if above not in ids or names in found or len(made) == MADE_TOGETHER:
+                if above not in ids or names in existing or len(created) == MADE_TOGETHER:
                     continue
                 parent_id = ids[above]
-                if above not in made:
+                if above not in created:
                     own = own_key(parent_id)
                     reads[own] = PointRead(ENTRIES, own, await self.own_version(parent_id, above))
                     reads[keys[names]] = PointRead(ENTRIES, keys[names], 0)
-                made[names] = self.new_directory(names, parent_id, wanted.get(names, NONE_SET), writes)
-                ids[names] = made[names].directory_id
-        await self._confirm(moves)  # before something is made where the paths no longer lead
-        if made:
+                created[names] = self.new_directory(names, parent_id, wanted.get(names, NONE_SET), writes)
+                ids[names] = created[names].directory_id
+        await self._confirm(moves)  # a rename would make the commit create directories in the wrong parent
+        if created:
             await self._transactions.commit(list(reads.values()), writes, request)
         known = (
-            found if request is not None and request.repeated else found | made
+            existing if request is not None and request.repeated else existing | created
         )  # another attempt may have made them
         for names, header in known.items():
             if header.is_directory:
                 self._remember(ids[names[:-1]], names[-1], header.directory_id, moves)
-        return found | made
+        return existing | created
 
     def new_directory(
         self, names: tuple[str, ...], parent_id: str, attributes: Attributes, writes: list[Write]
     ) -> Header:
-        """The header of a directory that exists once ``writes`` are committed."""
+        """Append the writes that create a directory to ``writes``, and return the new directory's header."""
         stamp = self._transactions.stamp()
         directory_id = self._transactions.logs.directory_id(names, self._transactions.new_id)
         header = Header(paths.join(names), stamp, directory_id=directory_id, attributes=attributes)
@@ -254,17 +262,18 @@ class Lookup:
         return header
 
     async def own_version(self, directory_id: str, names: tuple[str, ...], *, trust: bool = True) -> int:
-        """The version of a directory's own object, from the cache when a commit will check it anyway (``trust``).
+        """Return the db version of a directory's own object, which proves that the directory exists.
 
-        Raises ``Conflict`` when the directory is gone, after forgetting the way that led to it.
+        With ``trust``, a cached version is used, because a commit will validate it anyway. If the directory is gone,
+        this drops the cached links to it and raises ``Conflict``.
         """
         known = self._own.get(directory_id) if trust else None
         if known is None:
-            found = await self._kv.get(ENTRIES, own_key(directory_id))
-            if not found.found:
+            own = await self._kv.get(ENTRIES, own_key(directory_id))
+            if not own.found:
                 self.forget(names)
                 raise Conflict(f"{paths.join(names)} was removed meanwhile")
-            known = found.version
+            known = own.version
         self._own[directory_id] = known
         self._own.move_to_end(directory_id)
         while len(self._own) > LINKS_CACHED_MAX:
@@ -273,18 +282,18 @@ class Lookup:
 
     def _remember(self, parent_id: str, name: str, directory_id: str, moves: int) -> None:
         if moves != self._moves:
-            return  # it was read before a rename that is known by now
+            return  # the link was read before a rename that this node has since seen
         self._links[parent_id, name] = directory_id
         while len(self._links) > LINKS_CACHED_MAX:
             self._links.popitem(last=False)
 
     def removed(self, parent_id: str, name: str, directory_id: str) -> None:
-        """This directory is gone."""
+        """Drop a directory from the cache after it was removed from its parent."""
         self._links.pop((parent_id, name), None)
         self._own.pop(directory_id, None)
 
     def forget(self, names: Iterable[str]) -> None:
-        """Drop what is cached of the way to ``names``."""
+        """Drop the cached links and versions of all directories along the path ``names``."""
         directory_id: str | None = ROOT_ID
         for name in names:
             if directory_id is None:

@@ -1,7 +1,7 @@
-"""Which files are lost: chunks of which no member has an intact copy, by the paths of the files that need them.
+"""Find the paths of lost files: those that need a chunk of which no member has an intact copy.
 
-Nodes know only chunks (:mod:`.healing`). The headers say whose they are, so all of them are read; this is done for a
-person who asks, and only if a node reports a loss.
+Nodes track only lost chunks (:mod:`gostore.services.fs.healing`). Mapping them to files requires reading all headers,
+so this is done only on an operator's request, and only if a node reports a loss.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ ACTION: Final = "restore it from a backup, or delete it"
 
 
 class Lost(NamedTuple):
-    """A lost file. ``version``: the former version that is lost; 0 if it is the newest. ``nodes``: see :func:`why`."""
+    """A file version that cannot be read because one of its chunks is corrupt or missing on all nodes.
+
+    ``version`` is the number of a previous version, or 0 for the newest. ``nodes`` lists the nodes with corrupt copies.
+    """
 
     path: str
     version: int
@@ -30,42 +33,48 @@ class Lost(NamedTuple):
 
 
 def why(nodes: Sequence[str]) -> str:
-    """``is damaged on n1, n2 and n3``. ``nodes``: those with a damaged copy; without any, nobody has a copy."""
+    """Return the reason for a loss, such as ``is damaged on n1, n2 and n3``.
+
+    ``nodes`` lists the nodes with a corrupt copy. If it is empty, no node has a copy at all.
+    """
     *first, last = nodes or ("",)
     return f"is damaged on {', '.join(first)}{' and ' if first else ''}{last}" if nodes else "is missing on all nodes"
 
 
 def damaged(path: str, error: Corrupt) -> Corrupt:
-    """The error of a chunk, as that of the file that needs it."""
+    """Convert the ``Corrupt`` error of a chunk into one that names the file ``path`` and suggests a remedy."""
     nodes = error.details.get("nodes", ())
     return Corrupt(f"{path} {why(nodes)}: {ACTION}", path=path, nodes=nodes)
 
 
 async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequence[str]]) -> list[Lost]:
-    """The files that need lost chunks, by path. ``entries``: all headers. ``chunks``: chunk -> nodes with a copy."""
-    homes: dict[str, tuple[str, str]] = {}
-    found: list[tuple[str, str, int, tuple[str, ...]]] = []
+    """Return the file versions that need lost chunks, sorted by path.
+
+    ``entries`` yields all headers. ``chunks`` maps each lost chunk to the nodes that have a corrupt copy.
+    """
+    parents: dict[str, tuple[str, str]] = {}
+    affected: list[tuple[str, str, int, tuple[str, ...]]] = []
     async for entry in entries:
         directory_id, _, name = entry.key.partition("/")
         if not name:
             continue
         header = Header.from_value(entry.key, entry.value)
         if header.is_directory:
-            homes[header.directory_id] = (directory_id, name)
-        for one in (header, *header.past):
-            nodes = {node: None for chunk in one.chunks for node in chunks.get(chunk.key, ())}
-            if any(chunk.key in chunks for chunk in one.chunks):
-                version = 0 if one is header else one.version
-                found.append((directory_id, name, version, tuple(sorted(nodes))))
-    return sorted(Lost(_path(homes, where, name), version, nodes) for where, name, version, nodes in found)
+            parents[header.directory_id] = (directory_id, name)
+        for revision in (header, *header.past):
+            nodes = {node: None for chunk in revision.chunks for node in chunks.get(chunk.key, ())}
+            if any(chunk.key in chunks for chunk in revision.chunks):
+                version = 0 if revision is header else revision.version
+                affected.append((directory_id, name, version, tuple(sorted(nodes))))
+    return sorted(Lost(_path(parents, where, name), version, nodes) for where, name, version, nodes in affected)
 
 
 def _path(homes: Mapping[str, tuple[str, str]], directory_id: str, name: str) -> str:
-    parts, met = [name], {directory_id: None}
+    parts, visited = [name], {directory_id: None}
     while directory_id in homes:
         directory_id, above = homes[directory_id]
         parts.append(above)
-        if directory_id in met:  # directories were renamed while the headers were read
+        if directory_id in visited:  # directories were renamed while the headers were read
             break
-        met[directory_id] = None
+        visited[directory_id] = None
     return "/" + "/".join(reversed(parts))

@@ -1,14 +1,13 @@
-"""Paths: absolute, normalised, never above the root.
+"""Validation and normalisation of absolute file system paths.
 
-The one written form of a path is ``/`` for the root, and otherwise ``/name/name`` with no empty name, no ``.`` and no
-``..``. Whatever leads to the same place is brought into this form: doubled and final slashes, ``.``, ``..`` and blanks
-in front of the first slash disappear. Blanks in names stay, also at their ends: ``report.txt`` and ``report.txt `` are
-two files on every disk, and so they are here. A ``..`` that would climb above the root is refused, not clamped, because
-its author meant another place.
+The canonical form of a path is ``/`` for the root, and otherwise ``/name/name`` without empty names, ``.`` or ``..``.
+Normalisation resolves ``.`` and ``..``, and removes repeated and trailing slashes and spaces before the first slash.
+Spaces in names are kept, even at their ends: ``report.txt`` and ``report.txt `` are two files, as on any disk. A ``..``
+that would go above the root is rejected, not clamped, because the caller meant a different location.
 
-Names are what UTF-8 can write, without NUL (:mod:`gostore.core.names` says how others are stored); they are compared by
-code point, so two spellings that Unicode calls equivalent are two names. All functions raise
-:class:`~gostore.core.errors.BadRequest`.
+Names must be encodable in UTF-8 and must not contain NUL (:mod:`gostore.core.names` explains how other names are
+stored). They are compared by code point, so two spellings that Unicode considers equivalent are different names.
+Invalid paths raise :class:`~gostore.core.errors.BadRequest`.
 """
 
 from __future__ import annotations
@@ -21,36 +20,39 @@ from gostore.core.errors import BadRequest
 ROOT: Final = "/"
 
 NAME_SIZE_BYTES_MAX: Final = 255
-"""Of the local name. What common file systems allow, so that a tree can be copied out again; stored, it is at most
-three times as long, which is under db's limit of a key."""
+"""Maximum size in bytes of one path component, measured as it would be on a local disk.
+
+This is the limit of common file systems, so a tree can be copied out again. The stored form is at most three times as
+long, which is within db's limit for keys.
+"""
 
 PATH_SIZE_BYTES_MAX: Final = 4096
-"""UTF-8, of the written form; the default of the setting ``fs.path_size_bytes_max``."""
+"""Default maximum size of a canonical path in UTF-8 bytes (the setting ``fs.path_size_bytes_max``)."""
 
 
 def parts(path: str, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> tuple[str, ...]:
-    """The names from the root to ``path``; ``()`` for the root itself."""
+    """Validate and normalise ``path``, and return its components. The root has none."""
     if not isinstance(path, str):
         raise BadRequest(f"path = {path!r:.100}: expected a string")
-    # Four bytes a character at most; the exact limit below counts what is left after normalising.
+    # A coarse first limit, at four bytes per character. The exact limit below applies after normalisation.
     if len(path) > 4 * size_bytes_max:
         raise BadRequest(f"the path has {len(path)} characters; allowed are {size_bytes_max} bytes")
     if not path.lstrip(" ").startswith("/"):
         raise BadRequest(f"path = {path!r:.100}: expected an absolute path, one that begins with '/'")
     if "\0" in path:
-        raise BadRequest(f"path = {path!r:.100}: a path contains no NUL")
-    found: list[str] = []
+        raise BadRequest(f"path = {path!r:.100}: a path must not contain NUL")
+    names: list[str] = []
     for name in path.lstrip(" ").split("/"):
         if name in {"", "."}:
             continue
         if name == "..":
-            if not found:
+            if not names:
                 raise BadRequest(f"path = {path!r:.100} leads above the root")
-            found.pop()
+            names.pop()
             continue
-        found.append(name)
-    _check_sizes(path, found, size_bytes_max)
-    return tuple(found)
+        names.append(name)
+    _check_sizes(path, names, size_bytes_max)
+    return tuple(names)
 
 
 def _check_sizes(path: str, names: list[str], size_bytes_max: int) -> None:
@@ -68,12 +70,12 @@ def _check_sizes(path: str, names: list[str], size_bytes_max: int) -> None:
 
 
 def normalise(path: str, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> str:
-    """The written form of ``path``. Idempotent."""
+    """Return the canonical form of ``path``. Idempotent."""
     return join(parts(path, size_bytes_max))
 
 
 def from_bytes(raw: bytes, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> str:
-    """The written form of a path that came as bytes (in a URL, say), which must be UTF-8."""
+    """Decode a UTF-8 path (from a URL, for example) and return its canonical form. Raises ``BadRequest``."""
     try:
         text = raw.decode("utf-8")
     except UnicodeDecodeError:
@@ -82,10 +84,10 @@ def from_bytes(raw: bytes, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> str:
 
 
 def join(names: tuple[str, ...]) -> str:
-    """The written form of a sequence of names that :func:`parts` made."""
+    """Return the canonical path for a tuple of components, as returned by :func:`parts`."""
     return "/" + "/".join(names)
 
 
 def child(path: str, name: str) -> str:
-    """The path of an entry of the directory ``path`` (in its written form)."""
+    """Return the path of the entry ``name`` in the directory ``path``, which must be in canonical form."""
     return f"/{name}" if path == ROOT else f"{path}/{name}"

@@ -1,4 +1,4 @@
-"""What fs asks of the cluster: the view, calls to other nodes, and who owns a chunk."""
+"""The file system's interfaces to the cluster: the membership view, calls to other nodes, and chunk ownership."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PEERS_ASKED_AT_ONCE: Final = 16
 
 
 class ViewSource(Protocol):
-    """Who knows the cluster (the cls service)."""
+    """The interface of the membership service (``cls``) that the file system uses."""
 
     @property
     def view(self) -> View: ...
@@ -24,7 +24,7 @@ class ViewSource(Protocol):
 
 
 class Peers(Protocol):
-    """The part of an endpoint that fs uses."""
+    """The interface of the RPC endpoint that the file system uses to call other nodes."""
 
     @property
     def name(self) -> str: ...
@@ -41,17 +41,20 @@ class Peers(Protocol):
 
 
 def owners_of(view: View, key: str) -> tuple[str, ...]:
-    """The online owners of a chunk in the order of preference. Its place on the ring is that of its name's text."""
+    """Return the online owners of a chunk in preference order. The chunk's hex key determines its ring position."""
     return view.resolve(key.encode()).owners
 
 
 async def gather_bounded(jobs: Sequence[Callable[[], Awaitable[Any]]], limit: int = PEERS_ASKED_AT_ONCE) -> list[Any]:
-    """The results of the jobs, in order, of which at most ``limit`` run at a time; the first error ends them all."""
+    """Run the async ``jobs``, at most ``limit`` at a time, and return their results in order.
+
+    The first error cancels the remaining jobs and is raised.
+    """
     results: list[Any] = [None] * len(jobs)
     waiting = iter(enumerate(jobs))
 
     async def work() -> None:
-        for number, job in waiting:  # which all workers share
+        for number, job in waiting:  # all workers share this iterator
             results[number] = await job()
 
     try:

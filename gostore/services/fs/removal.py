@@ -1,14 +1,15 @@
-"""Removing files and directories.
+"""Removal of files and directories, including recursive removal in batched transactions.
 
-A recursive removal walks depth-first in bounded pages, leaves before what holds them. A directory of which nothing is
-left, but for what the next transaction removes, joins that transaction: so it takes many directories, below or beside
-each other. The removal is not atomic, but every state on the way is a consistent tree. An entry that is created below
-meanwhile is either removed too or makes a transaction conflict; the walk then begins anew at the top, with a
-smaller one. It gives up after a bounded number of rounds that removed nothing.
+A recursive removal traverses the tree depth-first in bounded pages, and removes children before their parents. A
+directory is added to the next transaction as soon as that transaction covers all its remaining entries, so one
+transaction can remove many nested or sibling directories. The removal is not atomic, but every intermediate state is a
+consistent tree. An entry created concurrently is either removed too or causes a conflict, after which the traversal
+restarts at the top with smaller transactions. The removal gives up after a bounded number of rounds without progress.
 
-A directory that is moved away meanwhile keeps what is in it, although none of that has changed. So each transaction
-reads that no directory was renamed since the walk began (:data:`.lookup.MOVED`), unless it takes the top too: then its
-links lead from there to all that it removes.
+A directory that is concurrently moved out of the tree must keep its contents, even though none of its entries has
+changed. Each transaction therefore checks that no directory was renamed since the traversal began
+(:data:`gostore.services.fs.lookup.MOVED`). A transaction that removes the top directory needs no such check, because it
+reads all links from there to everything that it removes.
 """
 
 from __future__ import annotations
@@ -31,17 +32,21 @@ if TYPE_CHECKING:
     from gostore.services.fs.directory import Tree
 
 REMOVE_PAGE: Final = 128
-"""Entries that one transaction of a recursive removal takes, and at most one page of files more: four operations for a
-directory, two for a file, together below db's limit."""
+"""Target number of entries per transaction of a recursive removal; one further page of files may be added.
+
+At four operations per directory and two per file, a transaction stays below db's limit.
+"""
 
 LOOKED_AT_ONCE: Final = 8
-"""Directories beside each other that are read at the same time. More: faster where nodes are far apart; fewer: less
-memory, of which each takes a page for each level."""
+"""Number of sibling directories that a recursive removal reads concurrently.
+
+A higher value is faster if latency is high. A lower value saves memory: each takes one page per level of the tree.
+"""
 
 
 @dataclass(slots=True)
 class Removed:
-    """What a removal did: how many entries are gone, and whether some of them had chunks."""
+    """The progress of a removal: the number of ``entries`` removed, and whether any of them had ``chunks``."""
 
     entries: int = 0
     chunks: bool = False
@@ -53,7 +58,7 @@ class Removed:
 
 @dataclass(frozen=True, slots=True)
 class _Link:
-    """A directory that is to be removed: where it hangs, its id, and the version of the link to it."""
+    """A directory to be removed: its parent and name, its ID, and the db version of the link to it."""
 
     parent_id: str
     name: str
@@ -69,37 +74,37 @@ class _Link:
 async def remove(
     tree: Tree, path: str, *, recursive: bool = False, removed: Removed | None = None, condition: Condition = ALWAYS
 ) -> Removed:
-    """Remove a file or directory. Raises ``NotFound``, ``NotEmpty`` (nothing happened), ``BadRequest`` (root).
+    """Remove a file or directory, and return how much was removed.
 
-    A recursive removal that fails on the way has removed a part, which ``removed`` then tells; calling it again
-    goes on.
+    Raises ``NotFound``, ``NotEmpty`` (nothing was removed), or ``BadRequest`` for the root. If a recursive removal
+    fails midway, ``removed`` records its partial progress, and calling it again continues the removal.
     """
     names = tree.parts(path)
     if not names:
-        raise BadRequest("the root cannot be deleted; delete what is in it")
+        raise BadRequest("the root cannot be deleted; delete its contents instead")
     await tree.ready()
     removed = Removed() if removed is None else removed
     moves = 0
 
     async def attempt() -> _Link | None:
-        """A directory that is left to be removed recursively."""
+        """Remove a file or empty directory. For a recursive removal, return the directory's link instead."""
         nonlocal moves
         moves = tree.lookup.moves
-        found = await tree.entry(names)
-        header = found.header
+        target = await tree.entry(names)
+        header = target.header
         assert header is not None, "entry() raises"
         check(condition, header.path, header)
         if not header.is_directory:
-            key = entry_key(found.directory_id, names[-1])
-            await tree.transactions.commit([PointRead(ENTRIES, key, found.version)], [Write("delete", ENTRIES, key)])
+            key = entry_key(target.directory_id, names[-1])
+            await tree.transactions.commit([PointRead(ENTRIES, key, target.version)], [Write("delete", ENTRIES, key)])
             removed.count(chunks=_has_chunks(header))
             return None
-        link = _Link(found.directory_id, names[-1], header.directory_id, header.path, found.version)
+        link = _Link(target.directory_id, names[-1], header.directory_id, header.path, target.version)
         if recursive:
             return link
         page = await tree.kv.scan(ENTRIES, own_key(link.id), limit=2)
         if any(entry.key != own_key(link.id) for entry in page.entries):
-            raise NotEmpty(f"{link.path} is not empty; delete it recursively, or what is in it first")
+            raise NotEmpty(f"{link.path} is not empty; delete it recursively, or delete its contents first")
         batch = _Batch()
         batch.add(_Seen(link, (), (), page.ranges, whole=True))
         await batch.commit(tree, removed)
@@ -113,15 +118,16 @@ async def remove(
 
 @dataclass(slots=True)
 class _Seen:
-    """The first page of a directory. ``below``: the directories in it; ``whole``: there is no second page.
+    """The first page of a directory's entries, as scanned by a recursive removal.
 
-    ``entered``: its directories are being removed.
+    ``below`` holds its subdirectories. ``whole`` means that there is no further page. ``entered`` means that the
+    removal of its subdirectories has started.
     """
 
     link: _Link
     below: tuple[_Link, ...]
     files: tuple[tuple[PointRead, bool], ...]
-    """And whether each has chunks."""
+    """The read that validates each file in the page, paired with whether the file has chunks."""
     ranges: tuple[Read, ...]
     whole: bool
     entered: bool = False
@@ -129,7 +135,7 @@ class _Seen:
 
 @dataclass(slots=True)
 class _Batch:
-    """What one transaction removes. ``directories``: by the keys of the links to them."""
+    """The reads and writes of one removal transaction. ``directories`` maps link keys to the removed directories."""
 
     reads: list[Read] = field(default_factory=list)
     writes: list[Write] = field(default_factory=list)
@@ -137,7 +143,10 @@ class _Batch:
     removed: Removed = field(default_factory=Removed)
 
     def add(self, seen: _Seen) -> None:
-        """The files of a page whose directories are in the batch; and the directory itself, if that was all of it."""
+        """Add the files of a page to the batch, and the directory itself if the page is complete.
+
+        The page's subdirectories must already be in the batch.
+        """
         for read, chunks in seen.files:
             self.reads.append(read)
             self.writes.append(Write("delete", ENTRIES, read.key))
@@ -150,7 +159,7 @@ class _Batch:
             self.removed.count(chunks=False)
 
     async def commit(self, tree: Tree, removed: Removed) -> None:
-        """Raises ``Conflict``; then nothing happened."""
+        """Commit the batch and add its counts to ``removed``. Raises ``Conflict`` if it had no effect."""
         await tree.transactions.commit(self.reads, self.writes)
         for link in self.directories.values():
             tree.lookup.removed(link.parent_id, link.name, link.id)
@@ -163,36 +172,38 @@ def _has_chunks(header: Header) -> bool:
 
 
 async def _remove_tree(tree: Tree, top: _Link, moves: int, removed: Removed) -> None:
-    """Everything below ``top`` and itself, unless it is removed or moved meanwhile.
+    """Remove the directory ``top`` recursively, stopping early if it is removed or moved concurrently.
 
-    ``moves``: the renames known before ``top`` was found. If there were more since, the first round conflicts.
+    ``moves`` is the version of the rename counter from before ``top`` was looked up. If it is stale, the first round
+    conflicts.
     """
-    most, conflicts = REMOVE_PAGE, 0
+    batch_size, conflicts = REMOVE_PAGE, 0
     while True:
-        walk = _Walk(tree, top, removed, most, moves)
+        walk = _Walk(tree, top, removed, batch_size, moves)
         before = removed.entries
         try:
             await walk.run()
             return
         except (Conflict, TooLarge) as error:
-            # Any rename of a directory ends a round; where there are many, each still removes a part.
+            # Any directory rename aborts a round. Even with frequent renames, each round still makes progress.
             conflicts = conflicts + 1 if removed.entries == before else 1
             if conflicts > CONFLICT_RETRIES_MAX or (isinstance(error, TooLarge) and walk.most == 1):
                 raise type(error)(f"{top.path}: only a part of it was removed ({error.message}); try again") from error
-            most = max(walk.most // 2, 1)
+            batch_size = max(walk.most // 2, 1)
         await tree.transactions.back_off(conflicts)
         moves = await tree.lookup.learn_moves()
-        found = await tree.kv.get(ENTRIES, top.key)
-        if not found.found or Header.from_value(top.path, found.value).directory_id != top.id:
+        entry = await tree.kv.get(ENTRIES, top.key)
+        if not entry.found or Header.from_value(top.path, entry.value).directory_id != top.id:
             return
-        top = replace(top, version=found.version)
+        top = replace(top, version=entry.version)
 
 
 @dataclass(slots=True)
 class _Walk:
-    """One pass over a tree. ``most``: entries that a transaction is to take; it grows while none conflicts.
+    """One depth-first pass that removes a directory tree in batched transactions.
 
-    ``moves``: version of :data:`.lookup.MOVED` before anything of the tree was read.
+    ``most`` is the target number of entries per transaction, which grows while there are no conflicts. ``moves`` is the
+    version of :data:`gostore.services.fs.lookup.MOVED` from before the tree was read.
     """
 
     tree: Tree
@@ -203,27 +214,27 @@ class _Walk:
     batch: _Batch = field(default_factory=_Batch)
 
     async def run(self) -> None:
-        """What waits holds at most a page for each level."""
+        """Traverse the tree and commit the removals. The stack holds at most one page per level."""
         stack: list[_Link | _Seen] = [self.top]
         while stack:
-            seen = stack.pop()
-            if isinstance(seen, _Link):
-                beside = [seen]
-                while len(beside) < LOOKED_AT_ONCE and stack and isinstance(link := stack[-1], _Link):
-                    beside.append(link)
+            item = stack.pop()
+            if isinstance(item, _Link):
+                siblings = [item]
+                while len(siblings) < LOOKED_AT_ONCE and stack and isinstance(link := stack[-1], _Link):
+                    siblings.append(link)
                     stack.pop()
-                stack += reversed(await gather_bounded([partial(self._look, link) for link in beside]))
+                stack += reversed(await gather_bounded([partial(self._look, link) for link in siblings]))
                 continue
-            left = [link for link in seen.below if link.key not in self.batch.directories]
-            if left:
-                # If it was entered before, a part of what was seen is gone since: look again.
-                stack += [seen.link] if seen.entered else [seen, *left]
-                seen.entered = True
+            remaining = [link for link in item.below if link.key not in self.batch.directories]
+            if remaining:
+                # If the directory was entered before, its page is partly stale, so scan it again.
+                stack += [item.link] if item.entered else [item, *remaining]
+                item.entered = True
                 continue
-            self.batch.add(seen)
-            if not seen.whole:
-                stack.append(seen.link)
-            if not seen.whole or not stack or self.batch.removed.entries >= self.most:
+            self.batch.add(item)
+            if not item.whole:
+                stack.append(item.link)
+            if not item.whole or not stack or self.batch.removed.entries >= self.most:
                 if self.top.key not in self.batch.directories:
                     self.batch.reads.append(PointRead(INTENTS, MOVED, self.moves))
                 await self.batch.commit(self.tree, self.removed)
@@ -231,7 +242,10 @@ class _Walk:
                 self.most = min(2 * self.most, REMOVE_PAGE)
 
     async def _look(self, link: _Link) -> _Seen:
-        """Raises ``Conflict`` when the directory is gone."""
+        """Scan the first page of a directory and split it into files and subdirectories.
+
+        Raises ``Conflict`` if the directory no longer exists.
+        """
         page = await self._first_page(link)
         if not page.entries:
             raise Conflict(f"{link.path} was removed meanwhile")
@@ -250,7 +264,7 @@ class _Walk:
         return _Seen(link, tuple(below), tuple(files), page.ranges, page.next_start is None)
 
     async def _first_page(self, link: _Link) -> Page:
-        """Fewer entries when their headers are large."""
+        """Read the first page of a directory from db, halving the page size while it is too large for a message."""
         limit = max(self.most, 2)  # the directory's own object and one more
         while True:
             try:

@@ -1,8 +1,8 @@
-"""Renames and copies: headers and links change their places, content stays where it is.
+"""Renames and copies, which change only headers and directory links and never move file content.
 
-A directory is moved by one link, with everything below it. A file's header may come to a place that a collection has
-read already, from one that it has not read yet; so its chunks are announced and held as if they were written anew
-(:mod:`.intents`, :mod:`.collector`).
+Moving a directory changes a single link. A file's header may move from a key that a running garbage collection has not
+yet scanned to one that it has already scanned. The file's chunks are therefore announced in an intent and pinned, as
+for a new write (:mod:`gostore.services.fs.intents`, :mod:`gostore.services.fs.collector`).
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ COPY_PAGE: Final = 100
 
 @dataclass(slots=True)
 class _Announced:
-    """Chunks that are about to be named by one more header."""
+    """Protects existing chunks from garbage collection, with an intent, while a rename or copy writes a header."""
 
     shop: Workshop
     intent: Intent | None = None
@@ -38,7 +38,10 @@ class _Announced:
     attempts: int = 0
 
     async def hold(self, directory_id: str, header: Header) -> tuple[list[Read], list[Write]]:
-        """Announce the chunks, have them held; the part of the header's transaction that ends the intent."""
+        """Add the header's chunks to the intent and pin them on their owners.
+
+        Returns the reads and writes that consume the intent in the header's transaction.
+        """
         self.attempts += 1
         new = [chunk for chunk in header.referenced() if chunk.key not in self.keys]
         if new:
@@ -60,11 +63,11 @@ async def move(
     condition: Condition = ALWAYS,
     replacing: Condition = ALWAYS,
 ) -> Header:
-    """Give a file or directory another path, atomically; missing directories on the way to it are made.
+    """Rename a file or directory atomically, creating missing parents of the target, and return its header.
 
-    ``overwrite``: a file that is there is replaced. ``condition``: of the source; ``replacing``: of what is at the
-    target. Raises ``NotFound``, ``AlreadyExists``, ``PreconditionFailed``, ``BadRequest`` (a directory into itself, the
-    root).
+    With ``overwrite``, an existing file at the target is replaced. ``condition`` is a precondition on the source, and
+    ``replacing`` one on the target. Raises ``NotFound``, ``AlreadyExists``, ``PreconditionFailed``, or ``BadRequest``
+    for the root or for moving a directory into itself.
     """
     tree = shop.tree
     old, new = _both(shop, source, target)
@@ -77,26 +80,28 @@ async def move(
 
     async def attempt(announced: _Announced) -> tuple[Header, Header | None]:
         moves = tree.lookup.moves
-        found = await tree.entry(old)
-        assert found.header is not None, "entry() raises"
-        check(condition, found.header.path, found.header)
-        header = replace(found.header, path=paths.join(new))
-        aim = await _aim(shop, new, header, overwrite, replacing)
-        reads: list[Read] = [PointRead(ENTRIES, entry_key(found.directory_id, old[-1]), found.version)]
-        more_reads, writes = await tree.guard(aim, new)
+        origin = await tree.entry(old)
+        assert origin.header is not None, "entry() raises"
+        check(condition, origin.header.path, origin.header)
+        header = replace(origin.header, path=paths.join(new))
+        destination = await _aim(shop, new, header, overwrite, replacing)
+        reads: list[Read] = [PointRead(ENTRIES, entry_key(origin.directory_id, old[-1]), origin.version)]
+        more_reads, writes = await tree.guard(destination, new)
         reads += more_reads
         writes += [
-            Write("delete", ENTRIES, entry_key(found.directory_id, old[-1])),
-            Write("set", ENTRIES, entry_key(aim.directory_id, new[-1]), header.to_value()),
+            Write("delete", ENTRIES, entry_key(origin.directory_id, old[-1])),
+            Write("set", ENTRIES, entry_key(destination.directory_id, new[-1]), header.to_value()),
         ]
         more_reads, more_writes = (
-            await tree.lookup.moved(moves) if header.is_directory else await announced.hold(aim.directory_id, header)
+            await tree.lookup.moved(moves)
+            if header.is_directory
+            else await announced.hold(destination.directory_id, header)
         )
         await tree.transactions.commit(reads + more_reads, writes + more_writes)
-        tree.made(aim)
+        tree.made(destination)
         if header.is_directory:
-            tree.lookup.removed(found.directory_id, old[-1], header.directory_id)
-        return header, aim.header
+            tree.lookup.removed(origin.directory_id, old[-1], header.directory_id)
+        return header, destination.header
 
     await tree.ready()
     header, replaced = await _announcing(shop, lambda announced: tree.retry(lambda: attempt(announced), old, new))
@@ -109,28 +114,32 @@ async def move(
 async def copy(
     shop: Workshop, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
 ) -> Header:
-    """Make a second file of the same content, which is not read or stored again. Raises as :func:`move`."""
+    """Copy a file by writing a new header that shares its chunks. Raises the same errors as :func:`move`."""
     tree = shop.tree
     old, new = _both(shop, source, target)
     write_id = tree.transactions.new_id()
 
     async def attempt(announced: _Announced) -> Header:
-        found = await tree.entry(old)
-        assert found.header is not None, "entry() raises"
-        if found.header.is_directory:
-            raise IsADirectory(f"{found.header.path} is a directory; copy it recursively")
-        aim = await _aim(shop, new, found.header, overwrite, replacing)
-        version = aim.header.version + 1 if aim.header is not None else 1
+        origin = await tree.entry(old)
+        assert origin.header is not None, "entry() raises"
+        if origin.header.is_directory:
+            raise IsADirectory(f"{origin.header.path} is a directory; copy it recursively")
+        destination = await _aim(shop, new, origin.header, overwrite, replacing)
+        version = destination.header.version + 1 if destination.header is not None else 1
         header = replace(
-            found.header.alone(), path=paths.join(new), version=version, write_id=write_id,
+            origin.header.alone(), path=paths.join(new), version=version, write_id=write_id,
             mtime=tree.transactions.stamp(),
         )  # fmt: skip
-        reads, writes = await announced.hold(aim.directory_id, header)
-        header = tree.with_past(header, aim.header)
-        more_reads, more_writes = await tree.guard(aim, new)
-        writes = [Write("set", ENTRIES, entry_key(aim.directory_id, new[-1]), header.to_value()), *writes, *more_writes]
+        reads, writes = await announced.hold(destination.directory_id, header)
+        header = tree.with_past(header, destination.header)
+        more_reads, more_writes = await tree.guard(destination, new)
+        writes = [
+            Write("set", ENTRIES, entry_key(destination.directory_id, new[-1]), header.to_value()),
+            *writes,
+            *more_writes,
+        ]
         await tree.transactions.commit([*reads, *more_reads], writes)
-        tree.made(aim)
+        tree.made(destination)
         return header
 
     await tree.ready()
@@ -143,7 +152,7 @@ async def copy(
 
 
 async def copy_tree(shop: Workshop, source: str, target: str, *, overwrite: bool = False) -> int:
-    """Copy a directory with everything in it; returns how many entries were made. It is not atomic."""
+    """Copy a directory recursively, not atomically, and return the number of entries copied."""
     old, new = _both(shop, source, target)
     if new[: len(old)] == old:
         raise BadRequest(f"{paths.join(old)} cannot be copied into itself, to {paths.join(new)}")
@@ -152,8 +161,8 @@ async def copy_tree(shop: Workshop, source: str, target: str, *, overwrite: bool
     async def one(header: Header, target: str) -> None:
         nonlocal count
         if header.is_directory:
-            made = await shop.tree.mkdir(target, attributes=header.attributes)
-            if header.attributes != made.attributes:  # it was there
+            directory = await shop.tree.mkdir(target, attributes=header.attributes)
+            if header.attributes != directory.attributes:  # the directory already existed
                 await shop.tree.change(target, lambda it: replace(it, attributes=header.attributes))
         else:
             await copy(shop, header.path, target, overwrite=overwrite)
@@ -170,7 +179,7 @@ async def copy_tree(shop: Workshop, source: str, target: str, *, overwrite: bool
 
 
 async def _copy_below(shop: Workshop, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]) -> None:
-    """Call ``one`` for everything below a directory, with the path that it is to have."""
+    """Call ``one(header, target path)`` for every entry in the tree below the directory ``source``."""
     stack = [(source, target)]
     while stack:
         here, there = stack.pop()
@@ -186,36 +195,36 @@ async def _copy_below(shop: Workshop, source: str, target: str, one: Callable[[H
 def _both(shop: Workshop, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     old, new = shop.tree.parts(source), shop.tree.parts(target)
     if not old or not new:
-        raise BadRequest("the root can be neither moved nor copied nor replaced; name something in it")
+        raise BadRequest("the root cannot be moved, copied or replaced; name a file or directory in it")
     return old, new
 
 
 async def _aim(shop: Workshop, names: tuple[str, ...], header: Header, overwrite: bool, replacing: Condition) -> Found:
-    """What is where ``header`` is to be. Raises ``AlreadyExists`` when that is not to be replaced."""
-    aim = await shop.tree.entry_for(names, replacing)
-    check(replacing, paths.join(names), aim.header)
-    if aim.header is not None and (not overwrite or aim.header.is_directory or header.is_directory):
-        kind = " and is a directory" if aim.header.is_directory else ""
+    """Look up the target entry of a rename or copy. Raises ``AlreadyExists`` if it must not be replaced."""
+    destination = await shop.tree.entry_for(names, replacing)
+    check(replacing, paths.join(names), destination.header)
+    if destination.header is not None and (not overwrite or destination.header.is_directory or header.is_directory):
+        kind = " and is a directory" if destination.header.is_directory else ""
         hint = "" if kind or header.is_directory else "; ask for it to be overwritten, or choose another name"
-        raise AlreadyExists(f"{aim.header.path} exists{kind}{hint}")
-    return aim
+        raise AlreadyExists(f"{destination.header.path} exists{kind}{hint}")
+    return destination
 
 
 async def _announcing(shop: Workshop, job: Callable[[_Announced], Awaitable[T]]) -> T:
-    """Run the job; what it announced ends with it."""
+    """Run ``job`` with an intent for the chunks that it reuses; close the intent on success, abort it on failure."""
     announced = _Announced(shop)
     try:
-        done = await job(announced)
+        result = await job(announced)
     except BaseException:
         if announced.intent is not None:
             try:
                 await shop.intents.give_up(announced.intent)
             except GoStoreError:
                 pass
-            shop.collector.want()  # meanwhile their file may have been deleted
+            shop.collector.want()  # the chunks' file may have been deleted in the meantime
         raise
     if announced.intent is not None:
         shop.intents.consumed(announced.intent)
         if announced.attempts > 1:
-            shop.collector.want()  # an earlier attempt may have held chunks of a version that is gone
-    return done
+            shop.collector.want()  # an earlier attempt may have pinned chunks of a version that is gone
+    return result

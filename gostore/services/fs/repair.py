@@ -1,35 +1,36 @@
-"""Repair: after the ring has changed, every chunk is copied to all of its owners, and surplus copies are removed.
+"""Re-replication: after the ring changes, copy every chunk to all its owners and remove surplus copies.
 
 Theory of operation
 -------------------
-Each node looks after the chunks that it holds, and plans for no other node. On a new view all of its chunks become
-*pending*; the work goes in passes until none is:
 
-* It *pins* the pending chunks at their owners, in batches: each owner says what it holds, and promises to keep it
-  (:mod:`.chunks`).
-* If an owner lacks a chunk, the first of the owners that have it makes the copy. If no owner has it, another holder
-  does. The next holders wait for one or more passes, in case the first one has failed. If two nodes copy at once, the
-  second copy is not stored again.
-* A chunk that this node owns is done when all other owners hold it. A chunk that it does not own is then removed, see
-  below.
-* An owner that refuses a copy, for example because its disk is full, is skipped for the rest of the pass.
-* Everything else stays pending for the next pass, after a pause. A new view makes all chunks pending again. After
-  :data:`PASSES_MAX` passes without a copy, the pauses last :data:`REST_S`, or until something changes.
+Each node repairs only the chunks that it holds. On a new view, all its chunks become *pending*, and it makes passes
+over them until none is pending:
 
-A single chunk becomes pending if it arrives while this node is no owner, if its writer had another view, or if the
+* The node *pins* the pending chunks at their owners, in batches. Each owner reports which chunks it holds and protects
+  them from removal (:mod:`gostore.services.fs.chunks`).
+* If an owner lacks a chunk, the first owner that has it makes the copy. If no owner has it, another holder does. Later
+  holders wait for some passes, and step in if the first one has failed. If two nodes copy at once, the second copy is
+  not stored again.
+* A chunk that this node owns is done once all other owners hold it. A chunk that it does not own is then removed (see
+  below).
+* An owner that rejects a copy, for example because its disk is full, is skipped for the rest of the pass.
+* All other chunks stay pending for the next pass, which follows after a pause. A new view makes all chunks pending
+  again. After :data:`PASSES_MAX` passes without a copy, each pause lasts :data:`REST_S` or until something changes.
+
+A single chunk becomes pending if it arrives at a node that does not own it, if its writer had another view, or if the
 writer could not store it on all owners.
 
-Why repair never removes the last copies: a node removes a surplus copy only if *all* owners of its view V confirmed
-theirs while they had the same view V, this node still has V, and its copy was not touched since it began to ask. An
-owner that confirmed in V removes its copy only in a later view W, when all owners of W confirmed theirs in W. The
-epochs of a node's views only increase. In the latest view in which any copy was removed, all owners therefore had
-theirs, and they still have them.
+Repair never removes the last copies. A node removes a surplus copy only if *all* owners in its view V confirmed their
+copies while they also had V, the node still has V, and its copy was not touched since it began the query. An owner that
+confirmed in V removes its copy only in a later view W, once all owners in W have confirmed theirs in W. The epochs of a
+node's views only increase. So in the latest view in which any copy was removed, all owners had their copies, and they
+still have them.
 
-A disk can damage what an owner confirmed, so two more rules hold. A copy counts only if its owner has read and checked
-its bytes since this node began to ask. And nothing is surplus while members are missing that would have to hold copies
-(:func:`may_remove`): a view with a single owner, as a node has it for a moment when it returns, proves nothing.
+A disk can corrupt a confirmed copy, so two more rules apply. A copy counts only if its owner has read and verified it
+since this node began the query. And no copy is surplus while members that should hold copies are offline
+(:func:`may_remove`): a view with a single owner, which a returning node briefly has, proves nothing.
 
-Of a chunk that is lost (:mod:`.healing`), nothing can be copied: it is done wherever it is.
+A lost chunk (:mod:`gostore.services.fs.healing`) cannot be copied, so repair treats it as done.
 """
 
 from __future__ import annotations
@@ -51,26 +52,28 @@ from gostore.services.fs.peers import Peers, ViewSource, gather_bounded, owners_
 from gostore.services.fs.replicas import Replicas
 
 BATCH: Final = 512
-"""Chunks about which an owner is asked at a time: 33 KiB of names."""
+"""Number of chunks about which repair queries an owner in one request (33 KiB of keys)."""
 PASSES_MAX: Final = 64
-"""Passes in a row without a copy before repair rests. With their pauses, this is about two minutes."""
+"""Consecutive repair passes without a successful copy (about two minutes) before the pauses grow to ``REST_S``."""
 REST_S: Final = 60.0
 PASS_PAUSE_S: Final = 0.1
-"""Pause after the first pass that left something; doubles up to :data:`PASS_PAUSE_S_MAX`."""
+"""Seconds to pause after the first repair pass that leaves chunks pending; doubles up to ``PASS_PAUSE_S_MAX``."""
 PASS_PAUSE_S_MAX: Final = 2.0
 PATIENCE_PASSES: Final = 3
-"""Number of passes that the second holder waits for the first one, the third for the second, and so on."""
+"""Number of repair passes that each holder of a chunk waits for the preceding holder to make a missing copy."""
 PIN_TIMEOUT_S: Final = 5.0
 CHECKED_SIZE_BYTES: Final = 16 * 1024 * 1024
-"""Chunks that an owner reads to confirm its copies, in one question."""
+"""Maximum total size of the chunks that repair has an owner read and verify in one request."""
 COPY_TIMEOUT_S: Final = 10.0
 
 
 @dataclass(frozen=True, slots=True)
 class RepairStatus:
-    """``idle``: everything is done for this view. ``pending``: chunks that may have too few or too many copies.
+    """The progress of chunk repair on one node.
 
-    ``missing``: copies that this node will make. ``copied``: copies that it has made since the last change of the view.
+    ``idle`` means that all work for the current view is done. ``pending`` counts chunks that may have too few or too
+    many copies. ``missing`` counts the copies that this node still has to make, and ``copied`` those that it has made
+    since the last view change.
     """
 
     idle: bool
@@ -81,24 +84,31 @@ class RepairStatus:
 
 @dataclass(slots=True)
 class _Copies:
-    """The result of a pass for one chunk. ``lacking``: owners without it. ``silent``: owners that did not answer."""
+    """The state of one chunk's copies in a repair pass: its owners that are ``holding`` it, ``lacking`` it or
+    ``silent``.
+
+    ``silent`` owners did not reply.
+    """
 
     owners: tuple[str, ...]
     holding: list[str]
     lacking: list[str]
     silent: list[str]
     agreed: bool
-    """Whether all owners that answered have the same view as this node."""
+    """Whether all owners replied with the same membership view as this node's."""
 
 
 def may_remove(view: View) -> bool:
-    """Whether enough members are online to hold all copies. Those that are leaving for good hold none in the future."""
+    """Return whether enough members are online for full replication, so that surplus copies may be removed.
+
+    Members that are leaving or have left are not expected to hold copies.
+    """
     staying = sum(member.state not in (NodeState.LEAVING, NodeState.LEFT) for member in view.members.values())
     return len(view.online) >= min(view.rings[GLOBAL_RING].replicas, staying)
 
 
 class Repair:
-    """The repair of one node."""
+    """Re-replicates this node's chunks: copies them to owners that lack them, and removes surplus local copies."""
 
     def __init__(
         self,
@@ -136,21 +146,21 @@ class Repair:
         return RepairStatus(not busy and not pending, pending, self._missing, self._copied)
 
     def view_changed(self) -> None:
-        """The ring may have changed: check all chunks again."""
+        """Schedule a check of all chunks held here, because a new view may have changed their owners."""
         self._healer.view_changed()
         self._wake.set()
 
     def consider(self, key: str) -> None:
-        """Check a chunk of this node, which may have too few or too many copies."""
+        """Schedule a check of one local chunk that may have too few or too many copies."""
         self._pending[key] = None
         self._wake.set()
 
     def _stored(self, key: str, outdated: bool) -> None:
-        """A chunk was stored. Its sender may have had another view, with other owners."""
+        """Handle a newly stored chunk: schedule a check if its sender had another view or this node is no owner."""
         self._healer.stored(key)
         try:
             mine = self._peers.name in owners_of(self._cls.view, key)
-        except GoStoreError:  # the placement raises an error, which the passes will report
+        except GoStoreError:  # the placement policy failed; the repair pass will report the error
             mine = False
         if outdated or not mine:
             self.consider(key)
@@ -158,7 +168,7 @@ class Repair:
     # --- copies
 
     async def run(self) -> None:
-        """Repair until cancelled."""
+        """Run repair passes whenever chunks become pending, until cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -169,19 +179,19 @@ class Repair:
                 self._busy = False
 
     async def _settle(self) -> None:
-        """Make passes until nothing is pending."""
-        number, in_vain, begun = 0, 0, (-1, 0)
+        """Run repair passes, with backoff, until no chunk is pending."""
+        number, fruitless_passes, started_version = 0, 0, (-1, 0)
         while True:
             self._wake.clear()
             view, copied = self._cls.view, self.copied
-            if view.version not in (begun, self._examined):
-                number, in_vain, begun = 0, 0, view.version
+            if view.version not in (started_version, self._examined):
+                number, fruitless_passes, started_version = 0, 0, view.version
                 self._copied = self._copied_bytes = 0
                 self._pending = dict.fromkeys(self._holder.keys())
             try:
                 await self._pass(view, number)
                 self._examined = view.version
-            except GoStoreError as error:  # for example, the placement raises an error
+            except GoStoreError as error:  # for example, the placement policy failed
                 self._env.log.warning("repair: %s", error)
             if not self._pending:
                 break
@@ -189,8 +199,8 @@ class Repair:
                 continue
             await asyncio.sleep(min(PASS_PAUSE_S * 2 ** min(number, PASSES_MAX), PASS_PAUSE_S_MAX))
             number += 1
-            in_vain = in_vain + 1 if self.copied == copied else 0
-            if in_vain >= PASSES_MAX:
+            fruitless_passes = fruitless_passes + 1 if self.copied == copied else 0
+            if fruitless_passes >= PASSES_MAX:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(REST_S):
                         await self._wake.wait()
@@ -227,13 +237,13 @@ class Repair:
             await self._remove_all(view, surplus, mark)
 
     async def _remove_all(self, view: View, surplus: Sequence[str], mark: int) -> None:
-        """Remove copies that all owners have, as far as the bytes of theirs are intact."""
-        for some in self._by_size(surplus):
-            intact = await self._intact_at_owners(view, some)
-            for key in some:
+        """Remove surplus local copies after verifying that the copies at all owners are intact."""
+        for batch in self._by_size(surplus):
+            intact = await self._intact_at_owners(view, batch)
+            for key in batch:
                 if self._cls.view.version != view.version:
                     return
-                # With a damaged copy, nothing is lost.
+                # If the local copy is corrupt, removing it loses nothing.
                 if key not in intact and self._holder.is_intact(key):
                     continue
                 if await self._holder.remove(key, mark, moved=True):
@@ -241,26 +251,30 @@ class Repair:
                     self._pending.pop(key, None)
 
     def _by_size(self, keys: Sequence[str]) -> Iterator[list[str]]:
-        """Groups that an owner can read within the time for one question."""
-        some: list[str] = []
-        room = CHECKED_SIZE_BYTES
+        """Split chunk keys into batches that an owner can read and verify within one request's timeout."""
+        batch: list[str] = []
+        budget = CHECKED_SIZE_BYTES
         for key in filter(self._held, keys):
-            if some and (room < self._holder.size(key) or len(some) == BATCH):
-                yield some
-                some, room = [], CHECKED_SIZE_BYTES
-            some.append(key)
-            room -= self._holder.size(key)
-        if some:
-            yield some
+            if batch and (budget < self._holder.size(key) or len(batch) == BATCH):
+                yield batch
+                batch, budget = [], CHECKED_SIZE_BYTES
+            batch.append(key)
+            budget -= self._holder.size(key)
+        if batch:
+            yield batch
 
     async def _intact_at_owners(self, view: View, keys: Sequence[str]) -> frozenset[str]:
-        """The chunks whose copies are intact at all owners. The owners heal the others."""
-        asked: dict[str, list[str]] = {}
+        """Return the chunks that all their owners verify as intact. Owners repair corrupt copies themselves."""
+        by_owner: dict[str, list[str]] = {}
         for key in keys:
             for owner in owners_of(view, key):
-                asked.setdefault(owner, []).append(key)
-        answers = await gather_bounded([functools.partial(self._replicas.intact_on, *one) for one in asked.items()])
-        bad = [key for some, intact in zip(asked.values(), answers, strict=True) for key in some if key not in intact]
+                by_owner.setdefault(owner, []).append(key)
+        answers = await gather_bounded(
+            [functools.partial(self._replicas.intact_on, *item) for item in by_owner.items()]
+        )
+        bad = [
+            key for owned, intact in zip(by_owner.values(), answers, strict=True) for key in owned if key not in intact
+        ]
         return frozenset(keys).difference(bad)
 
     def _held(self, key: str) -> bool:
@@ -270,42 +284,44 @@ class Repair:
         return False
 
     def _patience(self, copies: _Copies) -> int:
-        """The pass in which this node makes the missing copies: the first one, if it is the first holder."""
+        """Return the number of the first pass in which this node may copy the chunk: 0 if it is the first holder."""
         name = self._peers.name
         rank = copies.holding.index(name) if name in copies.holding else len(copies.holding)
         return rank * PATIENCE_PASSES
 
     async def _look(self, view: View, keys: Sequence[str]) -> dict[str, _Copies]:
-        """Find out which owners hold the chunks, and pin these there."""
-        found: dict[str, _Copies] = {}
-        asked: dict[str, list[str]] = {}
+        """Pin the chunks at their owners, and return for each chunk which owners hold it."""
+        by_key: dict[str, _Copies] = {}
+        keys_by_owner: dict[str, list[str]] = {}
         for key in keys:
             owners = owners_of(view, key)
-            found[key] = _Copies(owners, [], [], [], agreed=bool(owners))
+            by_key[key] = _Copies(owners, [], [], [], agreed=bool(owners))
             for owner in owners:
-                asked.setdefault(owner, []).append(key)
+                keys_by_owner.setdefault(owner, []).append(key)
 
         async def ask(owner: str) -> Any:
             if owner == self._peers.name:
-                return [*view.version, [self._holder.has(key) for key in asked[owner]]]
+                return [*view.version, [self._holder.has(key) for key in keys_by_owner[owner]]]
             try:
-                return (await self._peers.call(owner, "chunks", "pin", asked[owner], timeout_s=PIN_TIMEOUT_S)).value
+                return (
+                    await self._peers.call(owner, "chunks", "pin", keys_by_owner[owner], timeout_s=PIN_TIMEOUT_S)
+                ).value
             except GoStoreError:
                 return None
 
-        answers = await gather_bounded([functools.partial(ask, owner) for owner in asked])
+        answers = await gather_bounded([functools.partial(ask, owner) for owner in keys_by_owner])
         by_owner: dict[str, dict[str, bool] | None] = {}
         agreed: dict[str, bool] = {}
-        for owner, answer in zip(asked, answers, strict=True):
-            by_owner[owner] = dict(zip(asked[owner], answer[2], strict=True)) if answer is not None else None
+        for owner, answer in zip(keys_by_owner, answers, strict=True):
+            by_owner[owner] = dict(zip(keys_by_owner[owner], answer[2], strict=True)) if answer is not None else None
             agreed[owner] = answer is not None and tuple(answer[:2]) == view.version
-        for key, copies in found.items():
+        for key, copies in by_key.items():
             for owner in copies.owners:
                 held = by_owner[owner]
-                where = copies.silent if held is None else copies.holding if held[key] else copies.lacking
-                where.append(owner)
+                group = copies.silent if held is None else copies.holding if held[key] else copies.lacking
+                group.append(owner)
                 copies.agreed = copies.agreed and agreed[owner]
-        return found
+        return by_key
 
     async def _copy_all(self, view: View, jobs: list[tuple[str, str]]) -> None:
         self._missing = len(jobs)
@@ -319,7 +335,7 @@ class Repair:
         )
 
     async def _copy(self, view: View, key: str, owner: str, refused: dict[str, None]) -> None:
-        """Copy a chunk to an owner, unless the owner has ``refused`` another one. The next pass repeats what failed."""
+        """Copy a chunk to an owner, unless that owner is in ``refused``. The next pass retries a failed copy."""
         if self._cls.view.version != view.version or owner in refused:
             return
         try:
@@ -331,7 +347,7 @@ class Repair:
             with self._holder.lent(key):
                 await self._replicas.put_on(owner, key, data, timeout_s=COPY_TIMEOUT_S, repair=True)
         except GoStoreError as error:
-            if error.definite:  # without an answer, the reason may be this chunk alone
+            if error.definite:  # a timeout may be specific to this chunk, so it does not exclude the owner
                 refused[owner] = None
             self._env.log.info("repair: chunk %s to %s: %s", key, owner, error)
             return

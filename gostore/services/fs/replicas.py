@@ -1,4 +1,4 @@
-"""Storing chunks on their owners, and fetching them from any holder."""
+"""Chunk replication: quorum writes to a chunk's owners, and verified reads from any node that holds it."""
 
 from __future__ import annotations
 
@@ -17,38 +17,46 @@ from gostore.services.fs.header import Chunk
 from gostore.services.fs.peers import Peers, ViewSource, gather_bounded, owners_of
 
 PUT_TIMEOUT_S: Final = 4.0
-"""Time for one chunk to reach an owner's disk."""
+"""Timeout in seconds for storing one chunk on an owner's disk."""
 VERIFY_TIMEOUT_S: Final = 10.0
-"""Time for an owner to read some of its copies."""
+"""Timeout in seconds for an owner to read and verify a batch of its chunks."""
 FETCH_TIMEOUT_S: Final = 2.0
-"""Time for one holder to deliver a chunk, before the next one is asked."""
+"""Timeout in seconds for fetching a chunk from one holder, after which the next holder is tried."""
 SEARCH_AGAIN_S: Final = 0.2
-"""Pause before a chunk is looked for once more that no node had."""
+"""Seconds to wait before searching a second time for a chunk that no node returned."""
 ASK_TIMEOUT_S: Final = 0.5
-"""Time for a node to say what it holds, while a person waits."""
+"""Timeout in seconds for querying which chunks a node holds. It is short because a user is waiting."""
 STORE_ATTEMPTS_MAX: Final = 5
-"""Rounds of storing, each with the view of that moment. With the pauses between them, they take about three seconds."""
+"""Maximum number of rounds for storing chunks on a majority of their owners, each with the then current view.
+
+With the pauses between them, the rounds take about three seconds.
+"""
 STORE_BACK_OFF_S: Final = 0.2
-"""First pause between rounds. It doubles."""
+"""Initial backoff in seconds between rounds of storing chunks. It doubles after each round."""
 STRAGGLER_S: Final = (0.25, 1.0)
-"""How long to wait for the last owners after a majority has the chunks: four times as long as the majority took, but at
-least and at most this. Owners that do not answer probes are not waited for. Longer: writes take longer after a node has
-failed; shorter: repair makes more copies."""
+"""Minimum and maximum seconds to wait for the slowest owners once a majority has stored the chunks.
+
+Within these bounds, the wait is four times as long as the majority took. Suspected owners are not waited for. A longer
+wait slows writes after a node failure; a shorter one leaves more copies to repair.
+"""
 SPREAD_PAUSE_S: Final = (0.5, 30.0)
-"""Pause before the holders of a chunk that lacks copies are told again: from, doubling, to."""
+"""Initial and maximum backoff, in seconds, between attempts to notify a holder of an under-replicated chunk."""
 PIN_FIRST_BYTES: Final = 256 * 1024
-"""For more bytes than this, owners are first asked which chunks they hold already."""
+"""Size above which a writer first queries an owner for the chunks that it already holds, to avoid resending them."""
 
 MESSAGE_SIZE_BYTES: Final = 256 * 1024
-"""Small chunks for one node share messages of up to this size. More: fewer messages; less: each is on disk sooner, and
-a busy node is not taken for a failed one."""
+"""Maximum size of a message that batches several small chunks for one node.
+
+A higher value needs fewer messages. With a lower value each message reaches the disk sooner, so a busy node is not
+mistaken for a failed one.
+"""
 
 CHUNK_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 """The largest allowed value of the setting ``fs.chunk_size_bytes``."""
 
 
 class Replicas:
-    """Storing chunks on their owners, and fetching them from any holder."""
+    """Stores chunks on a majority of their owners, and fetches verified chunks from any node that holds them."""
 
     def __init__(self, env: Env, peers: Peers, cls: ViewSource, holder: Holder) -> None:
         self._env = env
@@ -56,15 +64,15 @@ class Replicas:
         self._cls = cls
         self._holder = holder
         self.on_abandoned: Callable[[], None] = lambda: None
-        """Called when a put was abandoned that may still arrive."""
+        """A callback that is invoked when a chunk put is abandoned although it may still reach its target."""
 
     # --- storing
 
     async def store(self, pieces: Sequence[tuple[Chunk, bytes]], *, wanted: Callable[[], bool] = lambda: True) -> None:
-        """Wait until each chunk is synced on a majority of its owners. Repair makes the other copies.
+        """Store each chunk durably on a majority of its owners. Repair later creates the remaining copies.
 
-        ``wanted``: called before each further round; False ends the attempt. An intent or a header must reference the
-        chunks already. Raises ``Unavailable`` (definite).
+        An intent or a header must already reference the chunks. ``wanted`` is called before each retry, and aborts the
+        write by returning False. Raises ``Unavailable`` (definite).
         """
         refusals: dict[str, GoStoreError] = {}
         for attempt in range(STORE_ATTEMPTS_MAX):
@@ -76,7 +84,7 @@ class Replicas:
             if not pieces:
                 return
             if refusals and all(error.details.get("full") for error in refusals.values()):
-                break  # soon, because the client repeats the write and needs the reason in the end
+                break  # fail fast: the client retries the write, and must get the reason before its deadline
         reasons = "".join(f"; {node}: {error.message}" for node, error in sorted(refusals.items()))
         raise Unavailable(
             f"{len(pieces)} chunks could not be stored on a majority of their owners in {attempt + 1} rounds; "
@@ -84,27 +92,28 @@ class Replicas:
         )
 
     async def hold(self, chunks: Iterable[Chunk]) -> None:
-        """Make the owners keep chunks that are stored already, as :meth:`store` does for new ones.
+        """Pin existing chunks on a majority of their owners, storing them again where necessary.
 
-        An intent must reference them. Raises ``Unavailable``.
+        This gives reused chunks the guarantee that :meth:`store` gives new ones. An intent must reference them. Raises
+        ``Unavailable``.
         """
         wanted = list({chunk.key: chunk for chunk in chunks}.values())
         for first in range(0, len(wanted), KEYS_MAX):
             view = self._cls.view
-            some = wanted[first : first + KEYS_MAX]
-            owners = {chunk.key: owners_of(view, chunk.key) for chunk in some}
-            asked: dict[str, list[str]] = {}
+            batch = wanted[first : first + KEYS_MAX]
+            owners = {chunk.key: owners_of(view, chunk.key) for chunk in batch}
+            keys_by_owner: dict[str, list[str]] = {}
             for key, names in owners.items():
                 for name in names:
-                    asked.setdefault(name, []).append(key)
-            jobs = [functools.partial(self._pin_on, name, keys) for name, keys in asked.items()]
-            held: dict[str, list[str]] = {chunk.key: [] for chunk in some}
-            for name, keys in zip(asked, await gather_bounded(jobs), strict=True):
+                    keys_by_owner.setdefault(name, []).append(key)
+            jobs = [functools.partial(self._pin_on, name, keys) for name, keys in keys_by_owner.items()]
+            held: dict[str, list[str]] = {chunk.key: [] for chunk in batch}
+            for name, keys in zip(keys_by_owner, await gather_bounded(jobs), strict=True):
                 for key in keys:
                     held[key].append(name)
             moved = self._cls.view.version != view.version
             lacking: dict[str, list[str]] = {}
-            for chunk in some:
+            for chunk in batch:
                 holders = held[chunk.key]
                 if len(holders) <= len(owners[chunk.key]) // 2:
                     await self.store([(chunk, await self.fetch(chunk))])
@@ -113,7 +122,7 @@ class Replicas:
             self._spread_later(lacking)
 
     async def _pin_on(self, node: str, keys: Sequence[str]) -> list[str]:
-        """The chunks that the node has, and promises to keep."""
+        """Pin chunks on ``node``, and return the keys of those that it holds (none if it does not reply)."""
         if node == self._peers.name:
             return [key for key in keys if self._holder.pin(key)]
         try:
@@ -126,9 +135,9 @@ class Replicas:
     async def _store_round(
         self, pieces: Sequence[tuple[Chunk, bytes]], refusals: dict[str, GoStoreError]
     ) -> list[tuple[Chunk, bytes]]:
-        """Make one round with the present view. Returns the pieces that did not reach a majority.
+        """Send the chunks to their owners in the current view, and return those that did not reach a majority.
 
-        ``refusals``: updated with the latest error of each node.
+        ``refusals`` is updated with the latest error from each node.
         """
         view = self._cls.view
         owners = {chunk.key: owners_of(view, chunk.key) for chunk, _ in pieces}
@@ -142,7 +151,7 @@ class Replicas:
             return [key for key, names in owners.items() if not names or len(acks[key]) <= len(names) // 2]
 
         loop = asyncio.get_running_loop()
-        begun_s = loop.time()
+        started_s = loop.time()
         tasks: dict[asyncio.Task[None], str] = {}
         try:
             for node, wanted in plan.items():
@@ -154,7 +163,7 @@ class Replicas:
             suspected = self._cls.suspected()
             if late := [task for task, node in tasks.items() if not task.done() and node not in suspected]:
                 least_s, most_s = STRAGGLER_S
-                await asyncio.wait(late, timeout=min(max(least_s, 4 * (loop.time() - begun_s)), most_s))
+                await asyncio.wait(late, timeout=min(max(least_s, 4 * (loop.time() - started_s)), most_s))
         finally:
             for task in tasks:
                 task.cancel()
@@ -170,27 +179,30 @@ class Replicas:
         return [(chunk, data) for chunk, data in pieces if chunk.key in missing]
 
     def _spread_later(self, holders: Mapping[str, Sequence[str]]) -> None:
-        """Let holders copy chunks to the owners that lack them. Chunks with the same holders share a request."""
+        """Request, in the background, that holders copy these chunks to the owners that lack them.
+
+        Chunks with the same holders share one request.
+        """
         for names, keys in by_holders(holders):
             self._env.tasks.start(self._spread(keys, names), name="spread chunks")
 
     async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
-        """Repeat :meth:`spread_now` until a holder has answered or the view has changed."""
+        """Retry :meth:`spread_now` with backoff until a holder replies or the view changes."""
         version, pause_s = self._cls.view.version, SPREAD_PAUSE_S[0]
         while not await self.spread_now(keys, names) and self._cls.view.version == version:
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, SPREAD_PAUSE_S[1])
 
     async def spread_now(self, keys: Sequence[str], names: Sequence[str]) -> bool:
-        """Tell a holder that other owners lack these chunks (at most ``KEYS_MAX``).
+        """Request one of the holders ``names`` to repair these under-replicated chunks (at most ``KEYS_MAX``).
 
-        Returns whether one has answered.
+        Returns whether any holder replied.
         """
         for name in names:
             try:
                 await self._peers.call(name, "chunks", "spread", list(keys), timeout_s=PUT_TIMEOUT_S)
             except GoStoreError as error:
-                self._env.log.info("%d chunks lack copies, and %s cannot be told: %s", len(keys), name, error)
+                self._env.log.info("%d chunks lack copies, and %s cannot be notified: %s", len(keys), name, error)
             else:
                 return True
         return False
@@ -198,7 +210,7 @@ class Replicas:
     async def _store_on(
         self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]], refusals: dict[str, GoStoreError]
     ) -> None:
-        """Store chunks on one node, and note each success in ``acks``. Ends at the first failure."""
+        """Store chunks on one node and record each success in ``acks``. Stop at the first failure."""
         try:
             if node == self._peers.name:
 
@@ -219,9 +231,9 @@ class Replicas:
                     acks[key].append(node)
                 else:
                     lacking[key] = data
-            for some in _in_messages(lacking):
-                await self._put_some_on(node, some)
-                for key in some:
+            for batch in _in_messages(lacking):
+                await self._put_some_on(node, batch)
+                for key in batch:
                     acks[key].append(node)
             refusals.pop(node, None)
         except GoStoreError as error:
@@ -229,7 +241,7 @@ class Replicas:
             self._env.log.info("chunks for %s: %s", node, error)
 
     async def intact_on(self, node: str, keys: Sequence[str]) -> list[str]:
-        """The chunks of which a node has read and checked its copy now; none if it does not answer."""
+        """Have ``node`` read and verify these chunks, and return the intact ones (none if it does not reply)."""
         if node == self._peers.name:
             return list(filter(self._holder.is_intact, keys))
         try:
@@ -237,7 +249,7 @@ class Replicas:
                 intact = (
                     await self._peers.call(node, "chunks", "verify", list(keys), timeout_s=VERIFY_TIMEOUT_S)
                 ).value
-            except UnknownFunction:  # a node of an earlier release
+            except UnknownFunction:  # the node runs an earlier release
                 intact = [await self._intact_on(node, key) for key in keys]
         except GoStoreError as error:
             self._env.log.info("chunks on %s: %s", node, error)
@@ -245,35 +257,35 @@ class Replicas:
         return [key for key, there in zip(keys, intact, strict=True) if there]
 
     async def _intact_on(self, node: str, key: str) -> bool:
-        """Whether the copy of a node is undamaged. The node verifies the whole chunk even if no byte is requested."""
+        """Return whether a node's copy of a chunk is intact. Even an empty read makes it verify the whole chunk."""
         try:
             await self._peers.call(node, "chunks", "get", key, 0, 0, timeout_s=PUT_TIMEOUT_S)
         except (NotFound, Corrupt):
             return False
         return True
 
-    async def _put_some_on(self, node: str, some: Mapping[str, bytes]) -> None:
-        """Put chunks on another node, in one message. Raises as :meth:`put_on`."""
-        sizes, data = [len(data) for data in some.values()], b"".join(some.values())
+    async def _put_some_on(self, node: str, batch: Mapping[str, bytes]) -> None:
+        """Store several chunks on another node with one message. Raises the same errors as :meth:`put_on`."""
+        sizes, data = [len(data) for data in batch.values()], b"".join(batch.values())
         with self._abandoning():
-            await self._peers.call(node, "chunks", "put_all", list(some), sizes, data=data, timeout_s=PUT_TIMEOUT_S)
+            await self._peers.call(node, "chunks", "put_all", list(batch), sizes, data=data, timeout_s=PUT_TIMEOUT_S)
 
     async def put_on(self, node: str, key: str, data: bytes, *, timeout_s: float, repair: bool = False) -> None:
-        """Put a chunk on another node. Raises what the node answers, and ``Timeout``.
+        """Store one chunk on another node. Raises the node's error, or ``Timeout``.
 
-        A request that timed out may still arrive later, even after the chunk's file was deleted and all collections are
-        over. Later requests to that node name the abandoned ones (see :mod:`gostore.comm.calls`), and it drops them.
-        Another collection must therefore follow.
+        A request that timed out may still arrive, even after the chunk's file was deleted and all garbage collections
+        have finished. Later requests to that node identify the abandoned ones (see :mod:`gostore.comm.calls`), which it
+        then drops. Another collection must therefore follow.
         """
         with self._abandoning():
             await self._peers.call(node, "chunks", "put", key, repair, data=data, timeout_s=timeout_s)
 
     @contextmanager
     def _abandoning(self) -> Iterator[None]:
-        """The context of a put: see :meth:`put_on`."""
+        """Call ``on_abandoned`` if the put in this context ends with an unknown outcome (see :meth:`put_on`)."""
         try:
             yield
-        except BaseException as error:  # also a cancellation
+        except BaseException as error:  # including cancellation
             if not (isinstance(error, GoStoreError) and error.definite):
                 self.on_abandoned()
             raise
@@ -281,10 +293,10 @@ class Replicas:
     # --- fetching
 
     async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
-        """Bytes ``low <= position < high`` of a chunk, from the first node that delivers them intact.
+        """Return the bytes from ``low`` up to ``high`` of a chunk, from the first node that has an intact copy.
 
-        Owners are asked in the order of preference, then any other holder. Raises ``Unavailable``, and ``Corrupt`` if
-        no member of the cluster has an intact copy.
+        The local copy is tried first, then the owners in preference order, then any other holder. Raises
+        ``Unavailable``, or ``Corrupt`` if no member of the cluster has an intact copy.
         """
         high = chunk.size if high is None else high
         if self._holder.has(chunk.key):
@@ -295,32 +307,35 @@ class Replicas:
         return await self._search_twice(chunk.key, low, high - low, chunk.size)
 
     async def fetch_some(self, chunks: Sequence[Chunk]) -> dict[str, bytes]:
-        """Whole chunks by name, asked of few nodes in one call each. A chunk that no owner returns is missing."""
+        """Fetch whole chunks with one call each to as few owners as possible, and return their bytes by key.
+
+        A chunk that no owner returns is omitted.
+        """
         view = self._cls.view
         wanted = {chunk.key: chunk for chunk in chunks}
-        found: dict[str, bytes] = {}
+        fetched: dict[str, bytes] = {}
         for key in wanted:
             if self._holder.has(key):
                 try:
-                    found[key] = self._holder.get(key)
+                    fetched[key] = self._holder.get(key)
                 except (Corrupt, NotFound):
                     continue  # the copy is being healed; other nodes have the chunk
-        asked: dict[str, None] = {self._peers.name: None}
-        while len(found) < len(wanted):
+        tried: dict[str, None] = {self._peers.name: None}
+        while len(fetched) < len(wanted):
             plan: dict[str, list[str]] = {}
-            for key in [key for key in wanted if key not in found]:
-                owners = [name for name in owners_of(view, key) if name not in asked]
+            for key in [key for key in wanted if key not in fetched]:
+                owners = [name for name in owners_of(view, key) if name not in tried]
                 if owners:
                     plan.setdefault(next((name for name in owners if name in plan), owners[0]), []).append(key)
             if not plan:
                 break
-            asked |= dict.fromkeys(plan)
-            jobs = [functools.partial(self._fetch_all_from, name, keys, found) for name, keys in plan.items()]
+            tried |= dict.fromkeys(plan)
+            jobs = [functools.partial(self._fetch_all_from, name, keys, fetched) for name, keys in plan.items()]
             await gather_bounded(jobs)
-        return found
+        return fetched
 
-    async def _fetch_all_from(self, name: str, keys: Sequence[str], found: dict[str, bytes]) -> None:
-        """Add the correct chunks of one node to ``found``."""
+    async def _fetch_all_from(self, name: str, keys: Sequence[str], fetched: dict[str, bytes]) -> None:
+        """Fetch several chunks from the node ``name``, and add those with a correct checksum to ``fetched``."""
         try:
             reply = await self._peers.call(name, "chunks", "get_all", list(keys), timeout_s=FETCH_TIMEOUT_S)
         except GoStoreError:
@@ -332,16 +347,16 @@ class Replicas:
             data = bytes(reply.data[offset : offset + size])
             offset += size
             if hashlib.sha256(data).hexdigest() == key:
-                found[key] = data
+                fetched[key] = data
             else:
                 self._peers.cast(name, "chunks", "suspect", key)
 
     async def fetch_whole(self, key: str) -> bytes:
-        """A whole chunk of unknown size from another node, verified. Raises as :meth:`fetch`."""
+        """Fetch and verify a whole chunk of unknown size from another node. Raises the errors of :meth:`fetch`."""
         return await self._search_twice(key, 0, CHUNK_SIZE_BYTES_MAX, None)
 
     async def _search_twice(self, key: str, offset: int, size: int, chunk_size: int | None) -> bytes:
-        """Repair may move the last copy past a search; so what was not found is looked for once more."""
+        """Search the cluster for a chunk, and retry once if it is not found, because repair may have just moved it."""
         try:
             return await self._search(key, offset, size, chunk_size)
         except Corrupt:
@@ -362,16 +377,16 @@ class Replicas:
             data = await self._fetch_from(name, key, offset, size, chunk_size, silent, damaged)
             if data is not None:
                 return data
-        away = [
+        offline = [
             name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT
         ]
-        if silent := sorted({*silent, *away}):
+        if silent := sorted({*silent, *offline}):
             raise Unavailable(
                 f"no online node returned the chunk {key}; no answer from {', '.join(silent)}: "
                 "start the nodes that are down, or try again"
             )
         raise Corrupt(
-            f"no node has an intact copy of the chunk {key}; damaged are those of {', '.join(damaged) or 'none'}",
+            f"no node has an intact copy of the chunk {key}; nodes with a damaged copy: {', '.join(damaged) or 'none'}",
             chunk=key,
             nodes=sorted(damaged),
         )
@@ -386,7 +401,10 @@ class Replicas:
         silent: list[str],
         damaged: list[str],
     ) -> bytes | None:
-        """The answer of one node, if it is correct. A whole chunk is verified here, a part at its holder."""
+        """Fetch a chunk range from one node. On failure, return None and update ``silent`` or ``damaged``.
+
+        A whole chunk is verified here; a partial range is verified only by its holder.
+        """
         try:
             reply = await self._peers.call(name, "chunks", "get", key, offset, size, timeout_s=FETCH_TIMEOUT_S)
         except NotFound:
@@ -407,16 +425,16 @@ class Replicas:
         return data
 
     async def holders(self, keys: Sequence[str]) -> dict[str, list[str]]:
-        """The online nodes that have each chunk, by name. Nodes that do not answer soon are left out."""
-        found: dict[str, list[str]] = {key: [] for key in keys}
+        """Return, for each chunk, the online nodes that hold it. Nodes that do not reply promptly are omitted."""
+        holders: dict[str, list[str]] = {key: [] for key in keys}
         names = self._cls.view.online if keys else ()
 
         async def ask(name: str) -> list[bool]:
             held: list[bool] = []
             for first in range(0, len(keys), KEYS_MAX):
-                some = list(keys[first : first + KEYS_MAX])
+                batch = list(keys[first : first + KEYS_MAX])
                 try:
-                    held += (await self._peers.call(name, "chunks", "has", some, timeout_s=ASK_TIMEOUT_S)).value
+                    held += (await self._peers.call(name, "chunks", "has", batch, timeout_s=ASK_TIMEOUT_S)).value
                 except GoStoreError:
                     break
             return held
@@ -428,8 +446,8 @@ class Replicas:
         ):
             for key, has in zip(keys, held, strict=False):
                 if has:
-                    found[key].append(name)
-        return found
+                    holders[key].append(name)
+        return holders
 
     async def _who_has(self, key: str, names: Sequence[str], silent: list[str]) -> list[str]:
         async def ask(name: str) -> bool:
@@ -445,7 +463,10 @@ class Replicas:
 
 
 def by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tuple[str, ...], list[str]]]:
-    """Groups of chunks with the same holders, of at most :data:`KEYS_MAX`. ``holders``: chunk -> nodes."""
+    """Group chunks by their set of holders, and yield ``(holders, keys)`` with at most :data:`KEYS_MAX` keys each.
+
+    ``holders`` maps each chunk key to the nodes that hold it.
+    """
     groups: dict[tuple[str, ...], list[str]] = {}
     for key, names in holders.items():
         groups.setdefault(tuple(sorted(names)), []).append(key)
@@ -455,14 +476,14 @@ def by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tuple[str
 
 
 def _in_messages(chunks: Mapping[str, bytes]) -> Iterator[dict[str, bytes]]:
-    """Groups of at most :data:`MESSAGE_SIZE_BYTES`. A larger chunk is alone in its group."""
-    some: dict[str, bytes] = {}
+    """Split chunks into batches of at most :data:`MESSAGE_SIZE_BYTES`. A larger chunk gets its own batch."""
+    batch: dict[str, bytes] = {}
     size = 0
     for key, data in chunks.items():
-        if some and size + len(data) > MESSAGE_SIZE_BYTES:
-            yield some
-            some, size = {}, 0
-        some[key] = data
+        if batch and size + len(data) > MESSAGE_SIZE_BYTES:
+            yield batch
+            batch, size = {}, 0
+        batch[key] = data
         size += len(data)
-    if some:
-        yield some
+    if batch:
+        yield batch

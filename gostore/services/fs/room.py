@@ -1,11 +1,13 @@
-"""The memory of a node for files that are being transferred: a limited number of chunks for all transfers together.
+"""A node's memory budget for file transfers: a FIFO semaphore that limits the chunks that all transfers hold.
 
-A transfer takes a place before it holds a chunk, and gives it back when the chunk is stored or sent. It never needs a
-second place to finish with the first, so every place becomes free again, and is given in the order of arrival. The
-exception is a client that neither sends nor takes anything. When no place has become free for :data:`STALLED_S`, and
-most belong to clients, their number is doubled; it falls again when places are free. So idle clients delay others by
-seconds, however many they are. A slow disk is no reason for more: what is being stored becomes free by itself.
-The numbers of connections and sessions are bounded elsewhere.
+A transfer takes a slot (called a *place* in the code) before it holds a chunk, and releases it once the chunk is stored
+or sent. It never needs a second slot to finish with the first, so it cannot deadlock. Only a client that stops sending
+or reading can hold a slot indefinitely. So if no slot has been released for :data:`STALLED_S` and most slots are
+waiting on clients, the number of slots is doubled. It shrinks again as slots become free. Idle clients therefore delay
+others by only seconds, however many there are. A slow disk does not increase the budget, because chunks that are being
+stored release their slots on their own.
+
+The numbers of connections and upload sessions have separate limits.
 """
 
 from __future__ import annotations
@@ -15,23 +17,29 @@ from collections import deque
 from typing import Final
 
 ROOM_BYTES: Final = 24 * 1024 * 1024
-"""For the chunks of all transfers of one node. More: faster for many clients with slow disks; each chunk costs about
-three times its size, with what is on its way to other nodes."""
+"""Memory budget for the chunks of all file transfers on one node.
+
+A higher value is faster with many clients and slow disks. Each chunk actually costs about three times its size,
+including the copies in flight to other nodes.
+"""
 PLACES_MIN: Final = 4
-"""However large the chunks are."""
+"""Minimum number of chunk slots in the transfer budget, however large the chunks are."""
 STALLED_S: Final = 2.0
 UNCOUNTED_BYTES: Final = 64 * 1024
-"""A transfer that has no more in memory needs no place: small files wait for no large ones."""
+"""Bytes that a transfer may buffer without taking a slot, so that small files do not wait behind large ones."""
 
 
 class Room:
-    """``chunk_size_bytes``: what one place is for."""
+    """A FIFO semaphore that bounds the memory of file transfers, with one slot per ``chunk_size_bytes``.
+
+    It adds slots temporarily if stalled clients hold most of them.
+    """
 
     def __init__(self, chunk_size_bytes: int) -> None:
-        places = max(ROOM_BYTES // chunk_size_bytes, PLACES_MIN)
-        self._usual = self._places = self._free = places
+        slots = max(ROOM_BYTES // chunk_size_bytes, PLACES_MIN)
+        self._usual = self._places = self._free = slots
         self.storing = 0
-        """Places of chunks that are on their way to the disks."""
+        """The number of slots held by chunks that are being written to their owners' disks."""
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._given_s = 0.0
 
@@ -40,39 +48,39 @@ class Room:
         return self._places - self._free
 
     def try_take(self) -> bool:
-        """Take a place if one is free and no other transfer waits."""
+        """Take a slot without waiting. Return False if none is free or another transfer is already waiting."""
         if self._waiting or not self._free:
             return False
         self._free -= 1
         return True
 
     async def take(self) -> None:
-        """Take a place, in turn."""
+        """Take a slot, waiting in FIFO order if none is free."""
         if self.try_take():
             return
         loop = asyncio.get_running_loop()
-        place: asyncio.Future[None] = loop.create_future()
-        self._waiting.append(place)
+        slot: asyncio.Future[None] = loop.create_future()
+        self._waiting.append(slot)
         since_s = loop.time()
         try:
-            while not (await asyncio.wait([place], timeout=max(since_s, self._given_s) + STALLED_S - loop.time()))[0]:
+            while not (await asyncio.wait([slot], timeout=max(since_s, self._given_s) + STALLED_S - loop.time()))[0]:
                 if loop.time() < max(since_s, self._given_s) + STALLED_S:
                     continue
                 if 2 * self.storing < self._places:
                     self._free += self._places
                     self._places *= 2
                 self._serve()
-        except BaseException:  # also a cancellation: the place must not be lost; the error goes on
-            if place.done():
+        except BaseException:  # including cancellation: do not leak the slot
+            if slot.done():
                 self.give()
             else:
-                self._waiting.remove(place)
+                self._waiting.remove(slot)
             raise
 
     def give(self, places: int = 1) -> None:
-        """Give places back. Of those that were added, few stay free."""
+        """Release ``places`` slots and wake waiting transfers. Extra slots added during a stall are retired."""
         if not places:
-            return  # no place was returned, so no waiting call can go on
+            return  # no slot was released, so no waiter can continue
         self._free += places
         spare = min(self._places - self._usual, self._free - self._usual // 2)
         if spare > 0:

@@ -1,7 +1,7 @@
-"""Scrubbing: every chunk held here is read now and then, so that damage is found while intact copies exist.
+"""Scrubbing: periodically read every local chunk, so that corruption is found while intact copies still exist.
 
-A damaged chunk is never served, as every read verifies it; but one that is never read could decay on all of its
-owners, one after the other. Reading it here is enough: the holder reports a damaged one to repair, which heals it.
+A corrupt chunk is never served, because every read verifies it. But a chunk that is never read could decay on all its
+owners, one after another. Reading it is sufficient, because :class:`Holder` reports a corrupt chunk for repair.
 """
 
 from __future__ import annotations
@@ -16,14 +16,17 @@ from gostore.core.errors import Corrupt, NotFound
 from gostore.services.fs.chunks import Holder
 
 TURN_S: Final = 10.0
-"""Between two turns of the background work, each of which reads its share of the chunks."""
+"""Seconds between two rounds of background scrubbing, each of which verifies its share of the chunks."""
 PAGE: Final = 64
-"""Chunks that one request verifies at most."""
+"""Maximum number of chunks that one scrub request verifies."""
 
 
 @dataclass(frozen=True, slots=True)
 class Scrubbed:
-    """``next_start``: where to go on; empty at the end."""
+    """The result of scrubbing one page of chunks: how many were ``checked``, and how many of them were ``damaged``.
+
+    ``next_start`` is where to continue, or empty after the last page.
+    """
 
     checked: int
     damaged: int
@@ -31,7 +34,7 @@ class Scrubbed:
 
 
 class Scrubber:
-    """The scrubbing of one node. ``interval_s``: in which all of its chunks are read once."""
+    """Verifies the checksums of all chunks on this node in the background, once every ``interval_s`` seconds."""
 
     def __init__(self, holder: Holder, interval_s: float) -> None:
         self._holder = holder
@@ -40,7 +43,7 @@ class Scrubber:
         self.damaged = 0
 
     async def run(self) -> None:
-        """Read all chunks, again and again, until cancelled."""
+        """Verify all local chunks in a continuous cycle, until cancelled."""
         start = ""
         while True:
             await asyncio.sleep(TURN_S)
@@ -48,12 +51,12 @@ class Scrubber:
             start = (await self.verify(start, count)).next_start
 
     async def verify(self, start: str, limit: int = PAGE) -> Scrubbed:
-        """Read up to ``limit`` chunks whose names follow ``start``; other work goes on between two of them."""
+        """Verify up to ``limit`` chunks whose keys follow ``start``, yielding to other tasks after each one."""
         keys = self._holder.keys()
         first = bisect_right(keys, start)
-        some = keys[first : first + limit]
+        batch = keys[first : first + limit]
         damaged = 0
-        for key in some:
+        for key in batch:
             try:
                 self._holder.get(key)
             except Corrupt:
@@ -61,6 +64,6 @@ class Scrubber:
             except NotFound:  # it was removed meanwhile
                 pass
             await asyncio.sleep(0)
-        self.checked += len(some)
+        self.checked += len(batch)
         self.damaged += damaged
-        return Scrubbed(len(some), damaged, some[-1] if first + limit < len(keys) and some else "")
+        return Scrubbed(len(batch), damaged, batch[-1] if first + limit < len(keys) and batch else "")

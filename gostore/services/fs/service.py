@@ -1,7 +1,8 @@
-"""The file system as remote functions: see :mod:`.filesystem`.
+"""The ``fs`` RPC service, which exposes :mod:`gostore.services.fs.filesystem` as remote functions.
 
-``options``: attributes to set (:mod:`.attributes`), and ``if_match`` and ``if_none_match``, an ETag or ``*``: the
-operation happens only if the file has that ETag, or has it not, at the moment of the commit.
+The ``options`` argument of these functions holds attributes to set (:mod:`gostore.services.fs.attributes`) and the
+preconditions ``if_match`` and ``if_none_match``. Each precondition is an ETag or ``*``. The operation takes effect only
+if the file has (or does not have) that ETag at commit time.
 """
 
 from __future__ import annotations
@@ -28,20 +29,20 @@ from gostore.services.fs.transactions import ClientRequest
 from gostore.services.fs.uploads import WritePosition, Writer
 
 LOST_MAX: Final = 1000
-"""Lost files that one answer names."""
+"""Maximum number of lost files listed in one reply."""
 
 __all__ = ["READ_ATTEMPTS_MAX", "READ_SIZE_BYTES_MAX", "FsService"]
 
 
 @service("fs")
 class FsService(FileSystem):
-    """The file system of one node, for peers and clients."""
+    """The ``fs`` RPC service, through which clients and other nodes use the file system."""
 
     @remote
     async def write(
         self, call: Call, path: str, type: str = "", options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Write a whole file, whose content is the call's data; returns its header."""
+        """Write a whole file with the call's data as its content, and return its header."""
         writer = self.writer(path, type, *parse(options))
         writer.take(call.data)
         return (await self.committed(writer)).to_wire()
@@ -50,9 +51,10 @@ class FsService(FileSystem):
     async def patch(
         self, call: Call, path: str, offset: int | None = None, cut: bool = False, options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Put the call's data into a file at ``offset`` (null: at its end); returns the header.
+        """Write the call's data into a file at ``offset`` (null appends), and return the new header.
 
-        ``cut``: nothing of the file follows them; so without data it is truncated. Beyond the end, zeros fill the gap.
+        With ``cut``, the file is truncated after the written data, so an empty write only truncates. A gap beyond the
+        end of the file is filled with zeros.
         """
         writer = self.writer(path, "", *parse(options), place=_place(offset, cut))
         writer.take(call.data)
@@ -69,33 +71,38 @@ class FsService(FileSystem):
         request: list[Any],
         repeated: bool = False,
     ) -> dict[str, Any]:
-        """As :meth:`write`, or :meth:`patch` with ``place = [offset, cut]``; it may be sent again, also to other nodes.
+        """Write a file at most once, so that the client can safely retry the call, even on another node.
 
-        ``request``: ``[client, number, settled below]``, the same each time; ``repeated``: it was sent before, and may
-        have had its effect (:class:`.transactions.ClientRequest`). A client that names a log, ``NAME@LOG`` or ``NAME@``
-        for the one of the path, is told under ``log`` which one it should name in its next write to this directory.
+        It acts like :meth:`write`, or like :meth:`patch` if ``place`` is ``[offset, cut]``. ``request`` is
+        ``[client, number, settled below]`` and must be the same in every retry. ``repeated`` marks a retry, whose
+        earlier attempt may have taken effect (see :class:`ClientRequest`).
+
+        If the client ID names a log (``NAME@LOG``, or ``NAME@`` for the path's home shard), the reply may contain
+        ``log``, the one that the client should name in its next write to this directory.
         """
-        named = ClientRequest.from_wire(request, repeated)
-        writer = self._writer(path, type, options, place, named)
+        client_request = ClientRequest.from_wire(request, repeated)
+        writer = self._writer(path, type, options, place, client_request)
         writer.take(call.data)
         header = (await self.committed(writer)).to_wire()
-        return header if named.better is None else {**header, "log": named.better}
+        return header if client_request.better is None else {**header, "log": client_request.better}
 
     @remote
     async def store_together(
         self, call: Call, files: list[Any], request: list[Any], repeated: bool = False
     ) -> bool | dict[str, Any]:
-        """Write small files of one directory at once: ``[[path, type, options, size], ...]``, their contents as data.
+        """Atomically write several small files in one directory.
 
-        False: nothing was written; write them one by one. ``request``, ``repeated``, ``log``: see :meth:`store`.
+        ``files`` is ``[[path, type, options, size], ...]``, and the call's data holds their concatenated contents.
+        Returns False if nothing was written, in which case the client writes them individually. For ``request``,
+        ``repeated`` and ``log`` in the reply, see :meth:`store`.
         """
-        found = SmallFile.all_from_wire(files, memoryview(call.data))
-        named = ClientRequest.from_wire(request, repeated)
-        if not await write_together(self.shop, found, named):
+        small_files = SmallFile.all_from_wire(files, memoryview(call.data))
+        client_request = ClientRequest.from_wire(request, repeated)
+        if not await write_together(self.shop, small_files, client_request):
             return False
-        self.counts["writes"] += len(found)
+        self.counts["writes"] += len(small_files)
         self.counts["written_bytes"] += len(call.data)
-        return True if named.better is None else {"log": named.better}
+        return True if client_request.better is None else {"log": client_request.better}
 
     @remote
     async def receive(
@@ -108,9 +115,9 @@ class FsService(FileSystem):
         request: list[Any],
         repeated: bool = False,
     ) -> str:
-        """As :meth:`begin`, for a write that may be begun again at another node: see :meth:`store`."""
-        named = ClientRequest.from_wire(request, repeated)
-        return self.sessions.begin(self._writer(path, type, options, place, named))
+        """Start an upload like :meth:`begin`, but one that can safely be retried on another node (:meth:`store`)."""
+        client_request = ClientRequest.from_wire(request, repeated)
+        return self.sessions.begin(self._writer(path, type, options, place, client_request))
 
     def _writer(
         self,
@@ -122,8 +129,8 @@ class FsService(FileSystem):
     ) -> Writer:
         if place is not None and len(place) != 2:
             raise BadRequest(f"place = {place!r:.50}: expected [offset, cut], or null for the whole file")
-        where = _place(*place) if place is not None else None
-        return self.writer(path, type_, *parse(options), place=where, request=request)
+        position = _place(*place) if place is not None else None
+        return self.writer(path, type_, *parse(options), place=position, request=request)
 
     @remote
     async def begin(
@@ -134,20 +141,21 @@ class FsService(FileSystem):
         options: dict[str, Any] | None = None,
         place: list[Any] | None = None,
     ) -> str:
-        """Begin to write a file that is too large for one message; returns the name of the upload, known here only.
+        """Start an upload session for a file that is too large for one message, and return the session's ID.
 
-        ``place``: ``[offset, cut]`` as in :meth:`patch`; null: the whole file.
+        The ID is valid only on this node. ``place`` is ``[offset, cut]`` as in :meth:`patch`, or null to replace the
+        whole file.
         """
         return self.sessions.begin(self._writer(path, type, options, place))
 
     @remote
     async def append(self, call: Call, upload: str, offset: int) -> int:
-        """Add the call's data to an upload that has ``offset`` bytes; returns its size."""
+        """Append the call's data to an upload whose current size is ``offset``, and return its new size."""
         return await self.sessions.append(upload, offset, call.data)
 
     @remote
     async def commit(self, call: Call, upload: str) -> dict[str, Any]:
-        """End an upload: the file exists, with this content, from now on. Returns its header."""
+        """Finish an upload, which atomically gives the file the uploaded content, and return its header."""
         header = await self.sessions.commit(upload)
         self.counts["writes"] += 1
         self.counts["written_bytes"] += header.size
@@ -155,16 +163,17 @@ class FsService(FileSystem):
 
     @remote
     async def abort(self, call: Call, upload: str) -> None:
-        """End an upload: nothing of it stays."""
+        """Cancel an upload and discard its data."""
         await self.sessions.abort(upload)
 
     @remote
     async def read(
         self, call: Call, path: str, offset: int = 0, size: int = -1, version: int = 0, local: bool = False
     ) -> Reply:
-        """The header as value, bytes as data: ``size`` of them (-1: to the end), at most 4 MiB a call.
+        """Read ``size`` bytes of a file at ``offset`` (-1 reads to the end), at most 4 MiB per call.
 
-        ``version``: refuse any other (``Conflict``); 0 takes the newest.
+        The reply has the header as its value and the bytes as its data. ``version`` selects a version of the file and
+        raises ``Conflict`` if it is not kept; 0 selects the newest.
         """
         if offset < 0 or size < -1 or version < 0:
             raise BadRequest(
@@ -180,10 +189,10 @@ class FsService(FileSystem):
 
     @remote
     async def read_chunks(self, call: Call, parts: list[Any]) -> Reply:
-        """Parts of chunks, ``[[chunk, its size, from, to], ...]``, one behind the other; at most 4 MiB.
+        """Read the chunk ranges ``[[chunk, its size, from, to], ...]`` and return them concatenated, up to 4 MiB.
 
-        For a client that has the header of a large file already. False: a chunk cannot be had, perhaps because the file
-        was replaced; read the file by its name.
+        This serves clients that already have the header of a large file. The reply's value is False if a chunk is
+        unavailable, perhaps because the file was replaced. The client should then read the file by its path.
         """
         if not isinstance(parts, list) or not 1 <= len(parts) <= KEYS_MAX:
             raise BadRequest(f"parts: expected a list of 1 to {KEYS_MAX}")
@@ -199,33 +208,35 @@ class FsService(FileSystem):
 
     @remote
     async def owners(self, call: Call, chunks: list[str]) -> list[list[str]]:
-        """The nodes that should hold each of these chunks. A client that asks one of them spares a hop."""
+        """Return the owners of each chunk. A client saves a network hop by reading from one of them."""
         if not isinstance(chunks, list) or len(chunks) > KEYS_MAX:
             raise BadRequest(f"chunks: expected a list of at most {KEYS_MAX}")
         return [[*owners_of(self._cls.view, checked_key(key))] for key in chunks]
 
     @remote
     async def read_together(self, call: Call, folder: str, names: list[str]) -> Reply:
-        """Small files of one directory: ``[header | null, ...]`` for the names, and all contents one behind the other.
+        """Read several small files of one directory in one call.
 
-        null: read this one alone. It may be missing, a directory, or too large for this answer.
+        The reply's value is ``[header | null, ...]`` in the order of ``names``, and its data holds the concatenated
+        contents. Null means that the client must read this name individually: it may be missing, a directory, or too
+        large for this reply.
         """
         if not isinstance(names, list) or not 1 <= len(names) <= FILES_READ_MAX or not all(map(_is_text, names)):
             raise BadRequest(f"names: expected a list of 1 to {FILES_READ_MAX} names")
-        found = await self.read_files(folder, names)
-        self.counts["reads"] += sum(one is not None for one in found)
-        data = b"".join(one[1] for one in found if one is not None)
+        files = await self.read_files(folder, names)
+        self.counts["reads"] += sum(file is not None for file in files)
+        data = b"".join(file[1] for file in files if file is not None)
         self.counts["read_bytes"] += len(data)
-        return Reply([None if one is None else one[0].to_wire() for one in found], data)
+        return Reply([None if file is None else file[0].to_wire() for file in files], data)
 
     @remote
     async def header(self, call: Call, path: str, local: bool = False) -> dict[str, Any]:
-        """The header of a file or directory. Raises ``NotFound``, ``NotADirectory``."""
+        """Return the header of a file or directory. Raises ``NotFound`` or ``NotADirectory``."""
         return (await (self.find_local(path) if local else self.tree.find(path))).to_wire()
 
     @remote
     async def exists(self, call: Call, path: str) -> bool:
-        """Whether there is a file or directory."""
+        """Return whether a file or directory exists at ``path``."""
         try:
             await self.tree.find(path)
         except (NotFound, NotADirectory):
@@ -242,14 +253,18 @@ class FsService(FileSystem):
         request: list[Any] | None = None,
         repeated: bool = False,
     ) -> dict[str, Any]:
-        """Make a directory and its missing parents; returns its header.
+        """Create a directory and its missing parents, and return its header.
 
-        ``request``, ``repeated``: see :meth:`store`.
+        For ``request`` and ``repeated``, see :meth:`store`.
         """
         attributes, condition = parse(options)
-        named = None if request is None else ClientRequest.from_wire(request, repeated)
+        client_request = None if request is None else ClientRequest.from_wire(request, repeated)
         header = await self.tree.mkdir(
-            path, exist_ok=exist_ok, attributes=Attributes.from_wire(attributes), condition=condition, request=named
+            path,
+            exist_ok=exist_ok,
+            attributes=Attributes.from_wire(attributes),
+            condition=condition,
+            request=client_request,
         )
         if header.path != ROOT and header.attributes.changed(attributes) != header.attributes:
             header = await self.describe(path, "", attributes)
@@ -259,10 +274,10 @@ class FsService(FileSystem):
     async def mkdir_together(
         self, call: Call, folders: list[Any], request: list[Any] | None = None, repeated: bool = False
     ) -> list[bool]:
-        """Make directories, ``[[path, options], ...]``, and their missing parents, in one transaction.
+        """Create the directories ``[[path, options], ...]`` and their missing parents in one transaction.
 
-        Returns which of them are there now, with these attributes; do the others one by one. ``request``, ``repeated``:
-        see :meth:`store`.
+        Returns whether each now exists with the requested attributes; the client must create the others individually.
+        For ``request`` and ``repeated``, see :meth:`store`.
         """
         if not isinstance(folders, list) or not 1 <= len(folders) <= MADE_TOGETHER:
             raise BadRequest(f"folders: expected a list of 1 to {MADE_TOGETHER}")
@@ -272,112 +287,126 @@ class FsService(FileSystem):
                 case [str(path), dict(options)]:
                     attributes, condition = parse(options)
                     if condition is not ALWAYS:
-                        raise BadRequest("conditions hold for one directory; make it alone")
+                        raise BadRequest("a batch does not support conditions; create this directory separately")
                     wanted.append((path, attributes))
                 case _:
                     raise BadRequest(f"{folder!r:.100}: expected [path, options]")
-        named = None if request is None else ClientRequest.from_wire(request, repeated)
-        there = await self.tree.mkdir_all({path: Attributes.from_wire(given) for path, given in wanted}, named)
+        client_request = None if request is None else ClientRequest.from_wire(request, repeated)
+        headers = await self.tree.mkdir_all(
+            {path: Attributes.from_wire(requested) for path, requested in wanted}, client_request
+        )
         return [
-            path in there and there[path].attributes.changed(given) == there[path].attributes for path, given in wanted
+            path in headers and headers[path].attributes.changed(requested) == headers[path].attributes
+            for path, requested in wanted
         ]
 
     @remote
     async def list(self, call: Call, path: str, start: str = "", limit: int = LIST_LIMIT_MAX) -> dict[str, Any]:
-        """``children``: name, directory, type, size, version, mtime_ms of each entry, by name. ``next_start``: what to
-        give as ``start`` for the next page, None at the end."""
+        """Return one page of a directory listing.
+
+        ``children`` gives the name, directory, type, size, version and mtime_ms of each entry, sorted by name.
+        ``next_start`` is the ``start`` of the next page, or None on the last page.
+        """
         page = await self.tree.children(path, start, limit)
         return {"children": [child.to_child() for child in page.children], "next_start": page.next_start}
 
     @remote
     async def list_together(self, call: Call, places: Any) -> dict[str, Any]:
-        """Directories and what is below them: see :func:`.listing.list_together`."""
+        """List several directories recursively in a batch; see :func:`gostore.services.fs.listing.list_together`."""
         if (
             not isinstance(places, builtins.list)
             or not 1 <= len(places) <= FOLDERS_MAX
             or not all(map(is_unlisted, places))
         ):
             raise BadRequest(f"places: expected a list of 1 to {FOLDERS_MAX} arrays of path, id and first name")
-        return await list_together(self.tree, [Unlisted(*place) for place in places])
+        return await list_together(self.tree, [Unlisted(*directory) for directory in places])
 
     @remote
     async def delete(
         self, call: Call, path: str, recursive: bool = False, options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Delete a file or directory; returns how many ``entries`` are gone. Raises ``NotEmpty`` (nothing happened)."""
+        """Delete a file or directory, and return the number of ``entries`` removed.
+
+        Raises ``NotEmpty``, without removing anything, for a non-empty directory unless ``recursive`` is set.
+        """
         return {"entries": (await self.remove(path, recursive=recursive, condition=parse(options)[1])).entries}
 
     @remote
     async def rename(
         self, call: Call, path: str, target: str, overwrite: bool = False, options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Give a file or a directory another path, atomically; returns its header. ``overwrite``: replace a file."""
+        """Rename a file or directory atomically, and return its header. ``overwrite`` allows replacing a file."""
         return (await self.move(path, target, overwrite=overwrite, condition=parse(options)[1])).to_wire()
 
     @remote
     async def duplicate(
         self, call: Call, path: str, target: str, recursive: bool = False, overwrite: bool = False
     ) -> dict[str, Any]:
-        """Copy a file, or a directory with everything in it, without moving data; returns the header of the copy."""
+        """Copy a file or directory tree without copying chunk data, and return the header of the copy."""
         return (await self.copy(path, target, recursive=recursive, overwrite=overwrite)).to_wire()
 
     @remote
     async def update(
         self, call: Call, path: str, type: str = "", options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Change a header: its type (empty: not), and the attributes that ``options`` name. Returns it."""
+        """Update the MIME type (unless it is empty) and the attributes in ``options``, and return the new header."""
         attributes, condition = parse(options)
         return (await self.describe(path, type, attributes, condition)).to_wire()
 
     @remote
     async def versions(self, call: Call, path: str) -> Any:
-        """The headers of all versions that are kept, newest first."""
+        """Return the headers of all retained versions of a file, newest first."""
         header = await self.find_file(path)
-        return [one.to_wire() for one in (header, *header.past)]
+        return [version.to_wire() for version in (header, *header.past)]
 
     @remote
     async def revert(self, call: Call, path: str, version: int) -> dict[str, Any]:
-        """Make a former version the newest again; returns its new header."""
+        """Restore a previous version of a file as its newest version, and return the new header."""
         return (await self.restore(path, version)).to_wire()
 
     @remote
     async def forget(self, call: Call, path: str, keep: int = 0) -> int:
-        """Drop former versions but the newest ``keep``; returns how many are gone."""
+        """Delete all but the newest ``keep`` previous versions of a file, and return the number deleted."""
         return await self.prune(path, keep)
 
     @remote
     async def scrub(self, call: Call, start: str = "") -> dict[str, Any]:
-        """Verify some of the chunks that this node holds; damaged ones are healed. ``next_start``: empty at the end."""
+        """Verify one page of this node's chunks, and schedule corrupt ones for repair.
+
+        ``next_start`` in the reply is where to continue, or empty after the last page.
+        """
         return asdict(await self.scrubber.verify(start))
 
     @remote
     async def lost(self, call: Call, away: bool = False) -> Any:
-        """Lists files of which no node has all pieces intact: ``path``, ``version`` (0: the newest), ``nodes`` with
-        damaged copies, ``reason``, ``action``. Nodes learn of damage when they read a piece: see :meth:`scrub`.
+        """List the files that need a chunk of which no node has an intact copy.
 
-        ``away``: also files of which only members that are not online may have pieces. All headers are read for it.
+        Each item has ``path``, ``version`` (0 for the newest), ``nodes`` (those with corrupt copies), ``reason`` and
+        ``action``. Nodes detect corruption only when they read a chunk: see :meth:`scrub`.
+
+        With ``away``, this reads all headers and also lists files whose chunks may exist only on offline members.
         """
-        found = await (self.collector.files_elsewhere() if away else self.collector.lost_files())
-        return [one.to_wire() for one in found[:LOST_MAX]]
+        files = await (self.collector.files_elsewhere() if away else self.collector.lost_files())
+        return [file.to_wire() for file in files[:LOST_MAX]]
 
     @remote
     async def flush(self, call: Call, path: str = "/") -> int:
-        """How many copies of chunks were missing below ``path`` a moment ago; they are being made."""
+        """Start creating the missing chunk replicas below ``path``, and return how many were missing."""
         return await self.complete(path)
 
     @remote
     async def stat(self, call: Call, path: str) -> dict[str, Any]:
-        """The header, and ``place``: see :meth:`locate`."""
+        """Return the header of a file or directory, with its storage locations under ``place`` (:meth:`locate`)."""
         return {**(await self.tree.find(path)).to_wire(), "place": await self.locate(path)}
 
     @remote
     async def collect(self, call: Call) -> dict[str, Any]:
-        """Remove, on all nodes, the chunks that nothing references; returns what was done."""
+        """Garbage-collect the unreferenced chunks on all nodes, and return a summary."""
         return (await self.collector.collect()).to_wire()
 
     @remote
     async def check(self, call: Call) -> dict[str, Any]:
-        """Count files, chunks, and what is wrong with them: see :meth:`.collector.Collector.check`."""
+        """Check the consistency of the file system; see :meth:`gostore.services.fs.collector.Collector.check`."""
         return await self.collector.check()
 
 

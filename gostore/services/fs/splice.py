@@ -1,8 +1,9 @@
-"""New content out of old: bytes written at an offset, appended, or cut off. Only what changes is stored anew.
+"""Partial writes: build a file's new content after a write at an offset, an append or a truncation.
 
-The old chunks that lie wholly before or behind the new bytes stay as they are. The chunks at the two borders are read,
-and what remains of them is stored with the new bytes. So is a last chunk that is not full, when a file grows: a file
-that is appended to a thousand times has no more chunks than one that was written at once.
+Only the changed chunks are stored again. Old chunks that lie entirely before or after the written range are reused. The
+chunks at its two boundaries are read, and their remaining bytes are stored with the new data. The same applies to a
+partly filled last chunk when a file grows, so a file built by a thousand appends has no more chunks than one written at
+once.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from gostore.services.fs.header import CHUNKS_MAX, Chunk, Content
 
 
 class ChunkStore(Protocol):
-    """What splicing needs of a writer (:class:`.uploads.Writer`)."""
+    """The interface of a :class:`Writer` that :func:`splice` uses to get new bytes and to fetch and store chunks."""
 
     @property
     def size(self) -> int: ...
@@ -33,7 +34,11 @@ class ChunkStore(Protocol):
 
 @dataclass(slots=True)
 class _Rest:
-    """What stays of the old content: ``before`` and ``left`` in front of the new bytes, ``right`` and ``after``."""
+    """The old content that survives a partial write.
+
+    The whole chunks ``before`` and the bytes ``left`` precede the written range. The bytes ``right`` and the whole
+    chunks ``after`` follow it.
+    """
 
     before: list[Chunk] = field(default_factory=list)
     left: bytes = b""
@@ -42,9 +47,10 @@ class _Rest:
 
 
 async def splice(store: ChunkStore, old: Content | None, offset: int | None, cut: bool) -> Content:
-    """The content with the bytes of ``store`` at ``offset`` (None: at the end); ``cut``: nothing of the old follows.
+    """Return the content that results from writing the bytes of ``store`` into ``old`` at ``offset``.
 
-    Raises ``TooLarge``, and what reading and storing raise.
+    An ``offset`` of None appends. With ``cut``, the old content after the written range is dropped. Raises
+    ``TooLarge``, and the errors of fetching and storing chunks.
     """
     old = old or Content(0, "", b"")
     start = old.size if offset is None else offset
@@ -59,24 +65,24 @@ async def splice(store: ChunkStore, old: Content | None, offset: int | None, cut
         data = b"".join([part if isinstance(part, bytes) else await store.fetch(part) for part in whole])
         store.see_whole(data)
         inline = data if len(data) <= store.inline_size_bytes_max or not data else None
-        kept = () if inline is not None else tuple(await store.keep([data]))
-        return Content(size, hashlib.sha256(data).hexdigest(), inline, kept)
+        stored = () if inline is not None else tuple(await store.keep([data]))
+        return Content(size, hashlib.sha256(data).hexdigest(), inline, stored)
     front, left = await _fill(store, rest.left, gap)
     if chunks:
-        made = [*await store.keep([left]), *chunks, *await store.keep([tail + rest.right])]
+        new_chunks = [*await store.keep([left]), *chunks, *await store.keep([tail + rest.right])]
     else:
-        made = await store.keep([left + tail + rest.right])
-    return Content(size, "", None, (*rest.before, *front, *made, *rest.after))
+        new_chunks = await store.keep([left + tail + rest.right])
+    return Content(size, "", None, (*rest.before, *front, *new_chunks, *rest.after))
 
 
 def check_size(size: int, chunk_size_bytes: int) -> None:
-    """Raises ``TooLarge`` for a size that no file can have."""
+    """Raise ``TooLarge`` if ``size`` exceeds the maximum file size for this chunk size."""
     if size > CHUNKS_MAX * chunk_size_bytes:
         raise TooLarge(f"the file would have {size} bytes; allowed are {CHUNKS_MAX} chunks of {chunk_size_bytes}")
 
 
 async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _Rest:
-    """``end``: where the old content goes on behind the new bytes."""
+    """Return the parts of ``old`` outside the range from ``start`` to ``end``, fetching the boundary chunks."""
     rest = _Rest()
     if old.inline is not None:
         rest.left, rest.right = old.inline[:start], old.inline[end:]
@@ -97,7 +103,10 @@ async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _Rest:
 
 
 async def _fill(store: ChunkStore, left: bytes, gap: int) -> tuple[list[Chunk], bytes]:
-    """``left`` and ``gap`` zeros: as full chunks, of which those of zeros are stored once, and what remains."""
+    """Store ``left`` followed by ``gap`` zeros as full chunks, and return these chunks and the leftover bytes.
+
+    All chunks that consist only of zeros are identical, so only one is stored.
+    """
     size = store.chunk_size_bytes
     pad = -len(left) % size
     if gap <= pad:

@@ -1,6 +1,6 @@
-"""MIME types by the end of a name, as registered with IANA or in general use.
+"""A fixed table of MIME types and their file name extensions, as registered with IANA or in general use.
 
-Python's own table grows and changes from version to version, and nodes of one cluster may run different ones.
+Python's own table changes between versions, and the nodes of one cluster may run different versions.
 """
 
 from __future__ import annotations
@@ -117,4 +117,4 @@ SUFFIXES: Final = {
     "video/x-msvideo": ".avi",
     "video/x-sgi-movie": ".movie",
 }
-"""Type -> the ends of names that have it."""
+"""Maps each MIME type to its file name extensions, separated by spaces."""

@@ -1,13 +1,13 @@
-"""Small files of one directory, written with one intent and one transaction: all of them, or none.
+"""Batched writes: store several small files of one directory atomically, with one intent and one transaction.
 
-A file alone costs two replicated commits, which is most of the work for a small one. A client that stores a directory
-therefore sends many files in one call. When anything is in the way (a directory has the name of a file, others keep
-changing one, a disk is full), nothing is written, and the client sends the files one by one: an error then concerns
-only its own file.
+Written individually, a file costs two replicated commits, which is most of the work for a small file. A client that
+uploads a directory therefore sends many files in one call. If anything fails (a name belongs to a directory, a file
+keeps conflicting, a disk is full), nothing is written. The client then sends the files individually, so that an error
+affects only its own file.
 
-The call may be repeated at another node (:class:`.transactions.ClientRequest`). Each attempt to commit has a request id
-of its own, the same on every node. Before a node answers that nothing was written, it has ended all of them: so no
-earlier attempt, which may still be under way at a node that seemed dead, can overwrite what comes later.
+The client may retry the call on another node (see :class:`ClientRequest`). Each commit attempt has its own request ID,
+which is the same on every node. Before a node replies that nothing was written, it fences off all these IDs. An earlier
+attempt that is still in flight on a seemingly dead node therefore cannot overwrite later writes.
 """
 
 from __future__ import annotations
@@ -33,16 +33,19 @@ from gostore.services.fs.transactions import ClientRequest
 from gostore.services.fs.uploads import Workshop, Writer
 
 FILES_MAX: Final = 256
-"""In one call: as many entries as one transaction takes easily."""
+"""Maximum number of files in one batched write, chosen to fit easily in one transaction."""
 INLINE_SIZE_BYTES_MAX: Final = 1024 * 1024
-"""Of all contents that go into headers; db takes transactions of a few MiB. Further files get chunks."""
+"""Maximum total size of the contents that one batched write stores inline in headers.
+
+db limits a transaction to a few MiB. Files beyond this total are stored as chunks.
+"""
 ATTEMPTS: Final = 2
-"""The first expects that none of the files is there; the second has looked."""
+"""Number of commit attempts of a batched write. The first assumes that all files are new; the second reads them."""
 
 
 @dataclass(frozen=True, slots=True)
 class SmallFile:
-    """One of the files. ``options``: as for a single write, without conditions."""
+    """One file of a batched write. ``options`` are as for a single write, but must not contain preconditions."""
 
     path: str
     type: str
@@ -51,26 +54,29 @@ class SmallFile:
 
     @classmethod
     def all_from_wire(cls, wire: Any, data: memoryview) -> list[Self]:
-        """``[[path, type, options, size], ...]``, and all contents one behind the other. Raises ``BadRequest``."""
+        """Parse ``[[path, type, options, size], ...]`` and split the concatenated ``data`` among the files.
+
+        Raises ``BadRequest``.
+        """
         if not isinstance(wire, list) or not 1 <= len(wire) <= FILES_MAX:
             raise BadRequest(f"files: expected a list of 1 to {FILES_MAX}")
-        found, offset = [], 0
+        files, offset = [], 0
         for file in wire:
             match file:
                 case [str(path), str(type_), dict(options), int(size)] if 0 <= size <= len(data) - offset:
-                    found.append(cls(path, type_, options, data[offset : offset + size]))
+                    files.append(cls(path, type_, options, data[offset : offset + size]))
                     offset += size
                 case _:
-                    raise BadRequest(f"{file!r:.100}: expected [path, type, options, size]; {len(data)} bytes came")
+                    raise BadRequest(f"{file!r:.100}: expected [path, type, options, size]; got {len(data)} bytes")
         if offset != len(data):
-            raise BadRequest(f"the files have {offset} bytes, and {len(data)} came")
-        return found
+            raise BadRequest(f"the sizes of the files add up to {offset} bytes, but {len(data)} were sent")
+        return files
 
 
 async def write_together(shop: Workshop, files: Sequence[SmallFile], request: ClientRequest) -> bool:
-    """Whether all files were written; False: none was, nor will be. Raises an error if the outcome is unknown.
+    """Write all ``files`` atomically and return True, or return False if none was or ever will be written.
 
-    All must be in one directory, which is made if it is missing.
+    The files must be in one directory, which is created if it is missing. Raises an error if the outcome is unknown.
     """
     batch = _JointWrite(shop, request)
     try:
@@ -90,8 +96,11 @@ class _JointWrite:
         self._write_id = request.write_id
 
     async def write(self, files: Sequence[SmallFile]) -> bool:
-        """As :func:`write_together`, but an earlier attempt may still be under way elsewhere."""
-        begun_s = asyncio.get_running_loop().time()
+        """Store the chunks and commit the headers of all files.
+
+        Unlike :func:`write_together`, a failure here does not fence off attempts in flight on other nodes.
+        """
+        started_s = asyncio.get_running_loop().time()
         writers = [self._writer(file) for file in files]
         folder = writers[0].names[:-1]
         if any(writer.names[:-1] != folder for writer in writers) or len({w.names for w in writers}) < len(writers):
@@ -103,16 +112,16 @@ class _JointWrite:
         try:
             while (headers := await self._commit(writers, old, folder, intent)) is None:
                 if self._request.attempts >= ATTEMPTS:
-                    raise Conflict("others keep changing them")
+                    raise Conflict("other writers keep changing these files")
                 old = await tree.retry(lambda: self._look(writers, folder), folder)
         except BaseException:
             self._give_up(intent)
             raise
         if intent is not None:
             self._shop.intents.consumed(intent)
-        if self._request.repeated or any(found.header is not None for found in old):
+        if self._request.repeated or any(entry.header is not None for entry in old):
             self._shop.collector.want()
-        duration_s = asyncio.get_running_loop().time() - begun_s
+        duration_s = asyncio.get_running_loop().time() - started_s
         for header in headers:
             self._shop.env.events.publish(
                 "fs_write", path=header.path, size=header.size, version=header.version, chunks=len(header.chunks),
@@ -124,18 +133,18 @@ class _JointWrite:
     def _writer(self, file: SmallFile) -> Writer:
         attributes, condition = parse(file.options)
         if condition is not ALWAYS:
-            raise BadRequest("conditions hold for one file; write it alone")
+            raise BadRequest("a batch does not support conditions; write this file separately")
         writer = Writer(self._shop, file.path, file.type, attributes)
         writer.take(file.data)
         return writer
 
     async def _store(self, writers: Sequence[Writer]) -> Intent | None:
-        """Announce and store all chunks. The contents of the smallest files go into their headers instead."""
-        room = INLINE_SIZE_BYTES_MAX
+        """Open an intent for all chunks and store them. Return the intent, or None if all contents fit inline."""
+        budget = INLINE_SIZE_BYTES_MAX
         pieces: list[tuple[Chunk, bytes]] = []
         for writer in writers:
-            inline = writer.size <= min(room, self._shop.config.inline_size_bytes_max)
-            room -= writer.size * inline
+            inline = writer.size <= min(budget, self._shop.config.inline_size_bytes_max)
+            budget -= writer.size * inline
             pieces += writer.prepare(inline=inline)
         if not pieces:
             return None
@@ -150,7 +159,7 @@ class _JointWrite:
 
     def _give_up(self, intent: Intent | None) -> None:
         if intent is not None:
-            with suppress(RuntimeError):  # the node is stopping: a later collection gives the intent up
+            with suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
                 self._shop.env.tasks.start(self._given_up(intent), name="give up an intent")
 
     async def _given_up(self, intent: Intent) -> None:
@@ -158,43 +167,46 @@ class _JointWrite:
         self._shop.collector.want()
 
     async def _look(self, writers: Sequence[Writer], folder: tuple[str, ...]) -> list[Found]:
-        """What has the names now; one attempt. Raises ``IsADirectory``."""
+        """Read the current entries for the batch's file names, without retrying. Raises ``IsADirectory``."""
         tree = self._shop.tree
-        place = await tree.folder(folder)
-        if place.making is not None:
+        directory = await tree.folder(folder)
+        if directory.making is not None:
             return []
-        keys = [entry_key(place.directory_id, writer.names[-1]) for writer in writers]
+        keys = [entry_key(directory.directory_id, writer.names[-1]) for writer in writers]
         entries = await gather_bounded([partial(tree.kv.get, ENTRIES, key) for key in keys])
-        found = []
+        existing = []
         for writer, entry in zip(writers, entries, strict=True):
             header = Header.from_value(writer.path, entry.value) if entry.found else None
             if header is not None and header.is_directory:
                 raise IsADirectory(f"{writer.path} is a directory")
-            found.append(Found(place.directory_id, header, entry.version))
-        return found
+            existing.append(Found(directory.directory_id, header, entry.version))
+        return existing
 
     async def _commit(
         self, writers: Sequence[Writer], old: Sequence[Found], folder: tuple[str, ...], intent: Intent | None
     ) -> list[Header] | None:
-        """One attempt to replace ``old`` (empty: nothing is there); None after a conflict."""
+        """Make one attempt to commit the headers, and return them, or None after a conflict.
+
+        ``old`` holds the entries that they replace. If it is empty, the files are assumed not to exist.
+        """
         tree = self._shop.tree
-        place = await tree.retry(lambda: tree.folder(folder), folder)
-        if old and old[0].directory_id != place.directory_id:
-            raise Conflict("their directory was replaced meanwhile")
-        old = old or [place] * len(writers)
-        if place.making is None:
-            own = await tree.lookup.own_version(place.directory_id, folder)
-            reads: list[Read] = [PointRead(ENTRIES, own_key(place.directory_id), own)]
+        directory = await tree.retry(lambda: tree.folder(folder), folder)
+        if old and old[0].directory_id != directory.directory_id:
+            raise Conflict("the directory of these files was replaced meanwhile")
+        old = old or [directory] * len(writers)
+        if directory.making is None:
+            own = await tree.lookup.own_version(directory.directory_id, folder)
+            reads: list[Read] = [PointRead(ENTRIES, own_key(directory.directory_id), own)]
             writes: list[Write] = []
         else:
-            reads, writes = list(place.making.reads), list(place.making.writes)
+            reads, writes = list(directory.making.reads), list(directory.making.writes)
         headers = []
-        for number, (writer, found) in enumerate(zip(writers, old, strict=True)):
+        for number, (writer, entry) in enumerate(zip(writers, old, strict=True)):
             write_id = blake2b(f"{number} {self._write_id}".encode(), digest_size=12).hexdigest()
-            header = writer.header_after(found.header, write_id)
-            key = entry_key(place.directory_id, writer.names[-1])
-            if place.making is None:
-                reads.append(PointRead(ENTRIES, key, found.version))
+            header = writer.header_after(entry.header, write_id)
+            key = entry_key(directory.directory_id, writer.names[-1])
+            if directory.making is None:
+                reads.append(PointRead(ENTRIES, key, entry.version))
             writes.append(Write("set", ENTRIES, key, header.to_value()))
             headers.append(header)
         if intent is not None:
@@ -207,11 +219,11 @@ class _JointWrite:
             tree.lookup.forget(folder)
             return None
         if not self._request.repeated:
-            tree.made(place)
-        log = tree.transactions.logs.of(own_key(place.directory_id))
+            tree.made(directory)
+        log = tree.transactions.logs.of(own_key(directory.directory_id))
         self._request.nearer = log if log != self._request.log else None
         return headers
 
     async def end_attempts(self) -> bool:
-        """Let no attempt have its effect from now on, of whichever node. Returns whether one has had it already."""
+        """Fence off this write's attempts on all nodes, and return whether one of them had already committed."""
         return self._request.repeated and await self._shop.transactions.end(self._request, ATTEMPTS)

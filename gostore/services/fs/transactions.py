@@ -1,4 +1,4 @@
-"""How fs commits: with request ids, again after conflicts, and with unique ids."""
+"""The file system's db commits: at-most-once request IDs, retries after conflicts, and in-doubt resolution."""
 
 from __future__ import annotations
 
@@ -16,38 +16,50 @@ from gostore.services.fs.logs import INTENTS, Logs
 T = TypeVar("T")
 
 CONFLICT_RETRIES_MAX: Final = 24
-"""Runs of one transaction that keeps conflicting. More: hot names succeed later; fewer: callers learn sooner."""
+"""Maximum number of attempts of a transaction that keeps conflicting.
+
+With a higher value, more operations on contended names eventually succeed. With a lower value, callers get the error
+sooner.
+"""
 BACK_OFF_S: Final = 0.002
-"""First bound of the random pause after a conflict; doubles up to :data:`BACK_OFF_S_MAX`."""
+"""Initial upper bound, in seconds, of the random backoff after a conflict; doubles up to ``BACK_OFF_S_MAX``."""
 BACK_OFF_S_MAX: Final = 0.1
 COMMIT_REPEATS_MAX: Final = 3
-"""Repeats, under one request id, of a commit whose outcome is unknown."""
+"""Maximum number of retries, with the same request ID, of a commit whose outcome is unknown."""
 SEALS_MAX: Final = 1024
-"""Commits in doubt that one node seals at a time; what more leave behind waits for a collection of other causes."""
+"""Maximum number of in-doubt commits that one node resolves ("seals") concurrently.
+
+Garbage left by further in-doubt commits remains until something else triggers a collection.
+"""
 SEAL_PAUSE_S: Final = (0.25, 30.0)
-"""Between the attempts to seal one, until db answers: from, doubling, to."""
+"""Initial and maximum backoff, in seconds, between attempts to resolve an in-doubt commit while db is unavailable."""
 NEVER: Final = 2**62
-"""A version that no object has."""
+"""An object version that never occurs. A transaction that requires it is certain to conflict."""
 
 ATTEMPTS_MAX: Final = 32
-"""Request ids that one :class:`ClientRequest` has; more than :data:`CONFLICT_RETRIES_MAX`."""
+"""Number of request IDs reserved per :class:`ClientRequest`. It must exceed :data:`CONFLICT_RETRIES_MAX`."""
 
 GIVEN_UP: Final = "given up"
-"""The name of an object that no log has. A commit that requires it ends the attempts of a client's write."""
+"""Name of a db object that never exists, which is used to fence off a client's write.
+
+A conflict on this object, recorded under one of the write's request IDs, makes every node stop retrying.
+"""
 
 
 @dataclass(slots=True)
 class ClientRequest:
-    """A write that its client may send to several nodes, until one of them answers. It has its effect at most once.
+    """The identity and state of a client's write that takes effect at most once, even if retried on several nodes.
 
-    Each node commits its first attempt under the same request id, the next one (after a conflict) under the second, and
-    so on. db keeps the outcome of each id, so a later node repeats the conflicts of an earlier one and then finds its
-    commit: each asks the same ``log``, whatever is at the path by now (:mod:`.logs`).
+    Every node commits its first attempt under the same request ID, its second attempt (after a conflict) under the next
+    ID, and so on. db remembers the outcome of each ID, so a later node replays an earlier node's conflicts and then
+    finds its commit. All nodes use the same ``log``, whatever the path refers to by then
+    (:mod:`gostore.services.fs.logs`).
 
-    ``settled_below``: the client awaits no answer to requests with smaller numbers; db refuses what is left of them.
-    ``repeated``: an earlier attempt may have had its effect. ``done_before``: it had, as this node found out.
-    ``committed``: the version that db gave its commit, the same at every node. ``nearer``: the log in which a write to
-    this directory takes one shard, if that is another.
+    - ``settled_below``: the client no longer awaits requests with smaller numbers, so db rejects their late attempts.
+    - ``repeated``: an earlier attempt may have taken effect.
+    - ``done_before``: this node found that an earlier attempt did take effect.
+    - ``committed``: the version that db assigned to the commit, which is the same on every node.
+    - ``nearer``: the shard that holds the directory, if it is not ``log``. Naming it avoids a cross-shard commit.
     """
 
     client: str
@@ -62,33 +74,37 @@ class ClientRequest:
 
     @classmethod
     def from_wire(cls, wire: Any, repeated: bool) -> ClientRequest:
-        """``[client, number, settled_below]``. Raises ``BadRequest``."""
+        """Parse a request identity of the form ``[client, number, settled_below]``. Raises ``BadRequest``."""
         match wire:
             case [str(client), int(number), int(below)] if client and 0 < below <= number < 1 << 56:
                 return cls(client, number, below, repeated)
         raise BadRequest(f"request = {wire!r:.100}: expected [client, number, settled below]")
 
     def next_id(self) -> RequestId:
-        """The request id of the next attempt to commit."""
+        """Allocate and return the db request ID for this write's next commit attempt."""
         sequence = self.number * ATTEMPTS_MAX + self.attempts
         self.attempts += 1
         return RequestId(self.client, sequence, self.settled_below * ATTEMPTS_MAX)
 
     @property
     def better(self) -> int | None:
-        """The log that the client should name in its next write to this directory, if it is one that names logs."""
+        """The shard that the client should name in its next write to this directory, to avoid a cross-shard commit.
+
+        None if the current choice is right, or if the client does not name shards.
+        """
         return self.nearer if "@" in self.client else None
 
     @property
     def write_id(self) -> str:
-        """The id of the write, the same on every node."""
+        """The ID of this write, derived from the client and request number, so it is the same on every node."""
         return blake2b(f"{self.number} {self.client}".encode(), digest_size=12).hexdigest()
 
 
 class Transactions:
-    """The commits of one node's fs. ``client``: a name for request ids that no other run of any node ever has.
+    """Commits one node's file system transactions to db, with retries and resolution of in-doubt commits.
 
-    ``shards``: of db.
+    ``client`` is the name used in request IDs, and must be unique across all nodes and incarnations. ``shards`` is the
+    number of db shards.
     """
 
     def __init__(self, env: Env, kv: KeyValue, client: str, shards: int = 1) -> None:
@@ -99,21 +115,21 @@ class Transactions:
         self._sealing = 0
         self.conflicts = 0
         self.on_sealed: Callable[[], None] = lambda: None
-        """Told when a commit, whose caller does not know what became of it, will do nothing more."""
+        """A callback that is invoked once an in-doubt commit is resolved and can no longer take effect later."""
 
     @property
     def sealing(self) -> int:
-        """Commits in doubt that are being sealed."""
+        """The number of in-doubt commits that are being resolved in the background."""
         return self._sealing
 
     async def commit(
         self, reads: Sequence[Read], writes: Sequence[Write], request: ClientRequest | None = None
     ) -> Committed:
-        """Commit, repeating while the outcome is unknown. ``request``: of a client, if it names the write.
+        """Commit a transaction, retrying while its outcome is unknown. ``request`` identifies a client's write.
 
-        The log of the request decides: the shard of the first write coordinates a transaction, and remembers its
-        outcome. Raises what db answers; and when it does not answer, the first error that left the outcome in doubt:
-        that a repeat surely did nothing says nothing of the attempt before it.
+        The request's log decides the outcome, because the shard of the first write coordinates a transaction and
+        remembers its result. Raises db's errors. If db never gives an outcome, this raises the first indefinite error,
+        because a definite failure of a retry says nothing about the earlier attempt.
         """
         own = self._requests.new()
         request_id = own if request is None else request.next_id()
@@ -138,25 +154,29 @@ class Transactions:
                 self._requests.settle(own)
 
     def _begin_in(self, request: ClientRequest, writes: Sequence[Write]) -> list[Write]:
-        """The writes in an order in which the request's log decides about them. If it has none, one without effect."""
-        for place, write in enumerate(writes):
+        """Reorder ``writes`` so that the first is in the request's shard, which then coordinates the transaction.
+
+        If no write is in that shard, a no-op write is prepended.
+        """
+        for index, write in enumerate(writes):
             if self.logs.of(write.key) == request.log:
-                return [write, *writes[:place], *writes[place + 1 :]]
+                return [write, *writes[:index], *writes[index + 1 :]]
         return [Write("delete", INTENTS, self.logs.key_in(request.log, request.write_id)), *writes]
 
     def _given_up(self, request: ClientRequest) -> str:
         return self.logs.key_in(request.log, GIVEN_UP)
 
     async def end(self, request: ClientRequest, attempts: int = 0) -> bool:
-        """Let no attempt of a client's write have its effect from now on, of whichever node.
+        """Fence off a client's write, so that no attempt on any node can take effect from now on.
 
-        Returns whether one has had it already. ``attempts``: request ids to use up at least, where nodes of earlier
-        releases make no more: they do not stop at the end of a write, but go on to the next id.
+        Returns whether an attempt had already committed. ``attempts`` is the minimum number of request IDs to use up.
+        This is needed for nodes of earlier releases, which ignore the fence and continue with the next ID, up to that
+        many attempts.
         """
         impossible = PointRead(INTENTS, self._given_up(request), NEVER)
         while request.attempts < ATTEMPTS_MAX:
             try:
-                # It cannot hold, so it succeeds only if db knows the request id of a commit that did.
+                # This read always conflicts, so the call succeeds only if an earlier commit used this request ID.
                 await self.commit([impossible], [], request)
                 return True
             except Conflict as error:
@@ -180,11 +200,14 @@ class Transactions:
                     if error.definite:
                         raise
                     doubt = error
-        assert doubt is not None, "only a doubt is repeated"
+        assert doubt is not None, "only a commit with an unknown outcome is retried"
         raise doubt
 
     def _seal_later(self, request_id: RequestId, own: RequestId, writes: Sequence[Write]) -> bool:
-        """Whether it will be sealed. ``own``: the id that counts as pending here until then."""
+        """Start resolving an in-doubt commit in the background, and return whether that was started.
+
+        ``own`` is this node's request ID, which stays pending until the commit is resolved.
+        """
         if not writes or self._sealing >= SEALS_MAX:
             return False
         try:
@@ -195,10 +218,11 @@ class Transactions:
         return True
 
     async def _seal(self, request_id: RequestId, own: RequestId, write: Write) -> None:
-        """End a commit in doubt: have something that cannot hold committed under its request id, so that either that
-        was first, or the commit was. Else it could still happen after a collection that thought it had not.
+        """Resolve an in-doubt commit by submitting an always-conflicting transaction under the same request ID.
 
-        Whichever shard coordinates a transaction is that of its first write, so both meet in one log.
+        Whichever of the two arrives first decides the outcome. Otherwise the commit could take effect after a garbage
+        collection that assumed it had not. Both reach the same log, because the shard of a transaction's first write
+        coordinates it.
         """
         impossible = PointRead(write.container, write.key, NEVER)
         pause_s, pause_max_s = SEAL_PAUSE_S
@@ -207,7 +231,7 @@ class Transactions:
                 try:
                     await self._kv.commit([impossible], [], request_id=request_id, repeated=True)
                     return
-                except (Conflict, Forgotten):  # Forgotten: it is older than what the log remembers, and so decided
+                except (Conflict, Forgotten):  # Forgotten: the ID is older than the log remembers, so it is decided
                     return
                 except GoStoreError as error:
                     self._env.log.info("a commit stays in doubt: %s", error)
@@ -219,9 +243,9 @@ class Transactions:
             self.on_sealed()
 
     async def retry(self, attempt: Callable[[], Awaitable[T]], what: str, conflicted: Callable[[], None]) -> T:
-        """Run an attempt until it does not conflict, at most :data:`CONFLICT_RETRIES_MAX` times.
+        """Run ``attempt`` until it does not conflict, at most :data:`CONFLICT_RETRIES_MAX` times, with backoff.
 
-        ``conflicted`` is called after each conflict.
+        ``conflicted`` is called after each conflict. ``what`` names the path in the final error.
         """
         for number in range(1, CONFLICT_RETRIES_MAX + 1):
             try:
@@ -243,7 +267,7 @@ class Transactions:
         await asyncio.sleep(self._env.rng.uniform(0, min(BACK_OFF_S * 2**number, BACK_OFF_S_MAX)))
 
     def new_id(self) -> str:
-        """96 random bits: no two of a cluster's directories, writes or intents share one."""
+        """Return a random 96-bit ID as hex digits, unique among the cluster's directories, writes and intents."""
         return f"{self._env.rng.getrandbits(96):024x}"
 
     def stamp(self) -> int:

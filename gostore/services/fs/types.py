@@ -1,4 +1,4 @@
-"""MIME types from names, and the character set of text from its bytes."""
+"""Guess a file's MIME type from its name, and detect the character set of text from its bytes."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ from typing import Final
 
 from gostore.services.fs.suffixes import SUFFIXES
 
-# Neither this machine's table nor Python's: the same name gives the same type everywhere.
+# Use a fixed table instead of the system's or Python's, so that a name has the same type on every node.
 _TYPES: Final = {suffix: type_ for type_, suffixes in SUFFIXES.items() for suffix in suffixes.split()}
 
 
 ASCII: Final = "us-ascii"
-"""The character set of text that is ASCII only. It is stored, as such text may grow, and is not shown."""
+"""The charset recorded for pure ASCII text. It is stored because later appends need it, but hidden from clients."""
 
 
 def guess_type(path: str) -> str:
-    """The type of the file at an absolute path, empty when its name tells none. ``data.csv.gz`` is gzip, not text."""
+    """Return the MIME type for a path's last extension, or "" if it is unknown. ``data.csv.gz`` is gzip, not text."""
     suffix = posixpath.splitext(path)[1]
     return _TYPES.get(suffix) or _TYPES.get(suffix.lower(), "")  # .Z is not .z
 
 
 class Text:
-    """Tells, while content comes by, whether it is ASCII, UTF-8 beyond it, or something else.
+    """An incremental detector that classifies streamed bytes as ASCII, UTF-8 or neither.
 
-    Many HTTP clients take text without a charset for Latin-1.
+    The charset is worth detecting because many HTTP clients assume Latin-1 for text without one.
     """
 
     def __init__(self) -> None:
@@ -43,13 +43,13 @@ class Text:
             self._valid = False
 
     def charset(self) -> str:
-        """:data:`ASCII`, ``utf-8``, or empty for something else. Call it at the end."""
+        """Return :data:`ASCII`, ``utf-8``, or "" for anything else. Call this after feeding all data."""
         if self._plain:
             return ASCII
         return "utf-8" if self.is_utf8() else ""
 
     def is_utf8(self) -> bool:
-        """Whether it is UTF-8, of which ASCII is a part. Call it at the end."""
+        """Return whether the data is valid UTF-8, which includes ASCII. Call this after feeding all data."""
         try:
             self._decoder.decode(b"", final=True)
         except UnicodeDecodeError:

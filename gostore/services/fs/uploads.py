@@ -1,8 +1,8 @@
-"""Writing: content comes in pieces, becomes chunks on the ring, and exists when its header is committed.
+"""The write path: split streamed content into chunks, store them on the ring, and commit the file's header.
 
-The order of a write with chunks: intent, chunks, header (:mod:`.intents` says why). A file that is small enough goes
-into its header and needs no intent. Writes in one call, in a session of several calls, and over REST use the
-same :class:`Writer`.
+A chunked write commits an intent, then stores the chunks, then commits the header (:mod:`gostore.services.fs.intents`
+explains why). The file exists once its header is committed. A small file is stored inline in its header and needs no
+intent. Single-call writes, upload sessions and REST uploads all use :class:`Writer`.
 """
 
 from __future__ import annotations
@@ -41,14 +41,17 @@ from gostore.services.fs.transactions import ClientRequest, Transactions
 from gostore.services.fs.types import ASCII, Text, guess_type, is_text, names_charset
 
 BATCH_CHUNKS: Final = 4
-"""Full chunks that a stream gathers before it stores them. More: fewer commits of its intent; each costs the memory."""
+"""Number of full chunks that a streaming write buffers before storing them.
+
+A higher value needs fewer commits of the intent, but more memory.
+"""
 SESSIONS_MAX: Final = 64
-"""Uploads in several calls under way on one node; all together hold what :mod:`.room` allows."""
+"""Maximum number of open upload sessions per node. They share the budget of :mod:`gostore.services.fs.room`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Workshop:
-    """What a writer works with."""
+    """The node's components and configuration that file writes, renames and copies depend on."""
 
     env: Env
     config: FsConfig
@@ -62,9 +65,9 @@ class Workshop:
 
 @dataclass(frozen=True, slots=True)
 class WritePosition:
-    """Where in a file new bytes go. ``offset``: None means at the end. ``cut``: what follows them is dropped.
+    """The position of a partial write in a file. An ``offset`` of None appends; ``cut`` truncates after the write.
 
-    Beyond the end of the file, zeros fill the gap. A file that is not there counts as empty.
+    A gap beyond the end of the file is filled with zeros. A missing file is treated as empty.
     """
 
     offset: int | None = None
@@ -72,15 +75,18 @@ class WritePosition:
 
 
 class Writer:
-    """One write of one file. Use :meth:`take` and :meth:`append`, then :meth:`commit`; or :meth:`abort`.
+    """A streaming write of one file, which takes effect atomically on :meth:`commit`.
 
-    While one batch of chunks is stored, the next is gathered: so at most two are in memory, and fewer when many files
-    are written at a time (:mod:`.room`).
+    Add content with :meth:`take` or :meth:`append`, then call :meth:`commit` or :meth:`abort`. One batch of chunks is
+    buffered while the previous one is stored, so at most two batches are in memory, and less if many files are written
+    concurrently (:mod:`gostore.services.fs.room`).
 
-    ``type_``: guessed from the name by default. ``attributes``: to set, by name (:mod:`.attributes`). ``place``: change
-    a part of the file; None: replace the whole. ``request``: of a client that may repeat the write. Raises
-    ``BadRequest`` for a bad path, type or attribute at once, and ``TooLarge`` for a place that no file has. After an
-    error the write is over, and nothing of it stays.
+    An empty ``type_`` is guessed from the file name. ``attributes`` are the attributes to set
+    (:mod:`gostore.services.fs.attributes`). ``place`` selects a partial write; None replaces the whole file.
+    ``request`` identifies a write that the client may retry.
+
+    The constructor raises ``BadRequest`` for an invalid path, type or attribute, and ``TooLarge`` for an offset beyond
+    the maximum file size. Any later error aborts the write and discards its data.
     """
 
     def __init__(
@@ -111,21 +117,21 @@ class Writer:
         self._hash = hashlib.sha256()
         self._text = Text() if place is not None or is_text(self._type) else None
         self._whole: Text | None = None
-        """Of a file of which a part is written: all of its new content, if that was at hand."""
+        """For a partial write, the charset detector for the file's entire new content, if that was available."""
         self._buffer = bytearray()
         self._chunks: list[Chunk] = []
         self._intent: Intent | None = None
         self._storing: asyncio.Task[list[Chunk] | GoStoreError] | None = None
-        # Places in the node's memory: for what is gathered, and for what is being stored.
+        # Slots of the node's transfer budget: those held for the buffer, and those for the batch being stored.
         self._held = self._held_storing = 0
         self._splices = 0
         self._content: Content | None = None
         self.size = 0
         self.wanted = True
-        """Set it to false when no client waits for this write: then failed stores are not repeated."""
+        """Whether a client still waits for this write. Set it to False to stop retrying failed chunk stores."""
 
     def take(self, data: bytes | memoryview) -> None:
-        """Add content without storing any of it yet (the caller bounds how much)."""
+        """Buffer more content without storing any of it. The caller must limit the amount."""
         self._hash.update(data)
         if self._text is not None:
             self._text.feed(bytes(data))
@@ -133,9 +139,9 @@ class Writer:
         self.size += len(data)
 
     async def append(self, data: bytes | memoryview) -> None:
-        """Add content; stores what is gathered now and then, so that memory stays bounded.
+        """Add content, and store full batches of chunks in the background so that memory stays bounded.
 
-        Raises what went wrong with what was added before.
+        Raises any error from storing earlier content.
         """
         try:
             await self._make_room(len(data))
@@ -143,16 +149,16 @@ class Writer:
             if len(self._buffer) >= BATCH_CHUNKS * self.chunk_size_bytes:
                 await self._stored()
                 self._store_full_chunks()
-        except BaseException:  # also a cancellation: nothing of the file may stay
+        except BaseException:  # including cancellation: discard the partial write
             self.abort()
             raise
 
     async def ready(self) -> None:
-        """Return when there is room for more content. Read none from a connection before that."""
+        """Wait until the transfer budget allows more content. For backpressure, call this before reading input."""
         await self._make_room(min(UNCOUNTED_BYTES, self.chunk_size_bytes))
 
     async def _make_room(self, size: int) -> None:
-        """Have places for what is gathered and ``size`` bytes more; without, first store what is gathered."""
+        """Acquire enough budget slots for the buffer plus ``size`` bytes. If none is free, flush the buffer first."""
         room = self._shop.room
         if not self._held and len(self._buffer) + size <= UNCOUNTED_BYTES:
             return
@@ -164,13 +170,16 @@ class Writer:
             elif len(self._buffer) >= self.chunk_size_bytes:
                 self._store_full_chunks()
             elif self._held:
-                return  # the last piece of a chunk may be the first of the next
+                return  # the data that completes a chunk may spill over into the next
             else:
                 await room.take()
                 self._held += 1
 
     async def commit(self) -> Header:
-        """Commit the file: it exists with this content when this returns. Raises what db and the holders raise."""
+        """Store the remaining content, commit the file, and return its header.
+
+        Raises the errors of db and of the nodes that store the chunks.
+        """
         try:
             await self._stored()
             if self._place is not None:
@@ -185,7 +194,7 @@ class Writer:
             raise
         self._leave()
         repeated = self._request is not None and self._request.repeated
-        # What a splice or an earlier attempt stored in vain is referenced by nothing now.
+        # Chunks of the replaced version, of a retried splice or of an earlier attempt may now be unreferenced.
         if repeated or self._splices > 1 or (before is not None and any(True for _ in before.referenced())):
             self._shop.collector.want()
         self._shop.env.events.publish(
@@ -203,31 +212,31 @@ class Writer:
         return header
 
     async def _put(self, content: Content | MakeContent) -> tuple[Header, Header | None]:
-        done = await self._shop.tree.put(
+        headers = await self._shop.tree.put(
             self.path, self._type, content, self._consume, self._attributes_after, self._condition,
             check_type(self._guessed), self._request,
         )  # fmt: skip
         if self._intent is not None:
             self._shop.intents.consumed(self._intent)
             self._intent = None
-        return done
+        return headers
 
     async def _consume(self) -> tuple[list[Read], list[Write]]:
         return await self._shop.intents.consume(self._intent) if self._intent is not None else ([], [])
 
     def _attributes_after(self, before: Header | None) -> Attributes:
-        """Those of the new version: what is given, what stays, and what the content tells."""
-        known = before.attributes if before is not None and before.type != LINK_TYPE else Attributes()
+        """Return the new version's attributes: those kept from ``before``, the detected charset, and those given."""
+        attributes = before.attributes if before is not None and before.type != LINK_TYPE else Attributes()
         if self._place is None:
-            known = known.lasting()
+            attributes = attributes.lasting()
             if self._text is not None and not names_charset(self._type):
-                known = replace(known, charset=self._text.charset())
+                attributes = replace(attributes, charset=self._text.charset())
         else:
-            known = replace(known, modified_ns=None, charset=self._charset_after(before))
-        return known.changed(self._attributes)
+            attributes = replace(attributes, modified_ns=None, charset=self._charset_after(before))
+        return attributes.changed(self._attributes)
 
     def _charset_after(self, before: Header | None) -> str:
-        """Of a file of which a part was written, as far as it is known without reading the rest."""
+        """Return the file's charset after a partial write, or "" if that would require reading the rest of it."""
         assert self._place is not None
         assert self._text is not None
         type_ = self._type or (before.type if before is not None else self._guessed)
@@ -235,21 +244,21 @@ class Writer:
             return ""
         if self._whole is not None:
             return self._whole.charset()
-        known = before.attributes.charset if before is not None else ASCII
-        if known == ASCII:
-            return self._text.charset()  # wherever in it the new bytes are
+        old_charset = before.attributes.charset if before is not None else ASCII
+        if old_charset == ASCII:
+            return self._text.charset()  # the rest is ASCII, so the position of the new bytes does not matter
         at_end = before is not None and self._place.offset in {None, before.size}
-        return known if known == "utf-8" and at_end and self._text.is_utf8() else ""
+        return old_charset if old_charset == "utf-8" and at_end and self._text.is_utf8() else ""
 
     async def _splice(self, before: Header | None) -> Content:
-        assert self._place is not None, "commit() looks"
+        assert self._place is not None, "commit() checks this"
         old = before.content if before is not None else None
         self._whole = None
         self._splices += 1
         try:
             return await splice(self, old, self._place.offset, self._place.cut)
         except (Unavailable, Corrupt) as error:
-            # Were its chunks collected because it was overwritten or deleted meanwhile?
+            # The old chunks may have been collected because the file was overwritten or deleted concurrently.
             if before is not None:
                 try:
                     same = (await self._shop.tree.find(self.path)).etag == before.etag
@@ -261,17 +270,17 @@ class Writer:
                 raise damaged(self.path, error) from None
             raise
 
-    # --- for files that are written together: take(), prepare(), and header_after() in each attempt to commit
+    # --- for batched writes: take(), prepare(), then header_after() in each commit attempt
 
     def prepare(self, *, inline: bool) -> list[tuple[Chunk, bytes]]:
-        """All content has come. Returns the chunks that are to be stored; none if it goes into the header."""
+        """Finalize the buffered content for a batched write, and return the chunks to store (none if ``inline``)."""
         pieces = [] if inline else self._pieces(self._cut(len(self._buffer)))
         data = bytes(self._buffer) if inline else None
         self._content = Content(self.size, self._hash.hexdigest(), data, tuple(chunk for chunk, _ in pieces))
         return pieces
 
     def header_after(self, before: Header | None, write_id: str) -> Header:
-        """The header of the new version, which replaces ``before``."""
+        """Build the header of the new file version that replaces ``before``. Call :meth:`prepare` first."""
         assert self._content is not None, "prepare() comes first"
         return self._shop.tree.next_header(
             self.names, self._type, before, write_id, self._content, self._attributes_after(before)
@@ -288,11 +297,11 @@ class Writer:
         return self._shop.config.inline_size_bytes_max
 
     def written(self) -> tuple[list[Chunk], bytes]:
-        """What came: chunks that are stored, and the bytes that follow them."""
+        """Return the data written so far: the chunks already stored, and the buffered bytes that follow them."""
         return self._chunks, bytes(self._buffer)
 
     def see_whole(self, data: bytes) -> None:
-        """This is all of the new content."""
+        """Detect the charset from ``data``, the file's entire content after a partial write."""
         self._whole = Text()
         self._whole.feed(data)
 
@@ -300,7 +309,10 @@ class Writer:
         return await self._shop.replicas.fetch(chunk, low, high)
 
     async def keep(self, blocks: Sequence[bytes]) -> list[Chunk]:
-        """Announce and store content, each block cut into chunks; empty ones give none."""
+        """Split each block into chunks, add them to the intent, store them on their owners, and return them.
+
+        An empty block produces no chunks.
+        """
         size = self.chunk_size_bytes
         pieces = self._pieces(blocks)
         if not pieces:
@@ -334,7 +346,7 @@ class Writer:
         self._storing = self._shop.env.tasks.start(self._keep_blocks(blocks), name="store a part of an upload")
 
     def _cut(self, end: int) -> list[bytes]:
-        """Take the first ``end`` bytes out of the buffer, as chunks: nothing is in memory twice."""
+        """Remove the first ``end`` bytes from the buffer and return them as chunk-sized blocks."""
         size = self.chunk_size_bytes
         with memoryview(self._buffer) as view:
             blocks = [bytes(view[offset : min(offset + size, end)]) for offset in range(0, end, size)]
@@ -342,7 +354,11 @@ class Writer:
         return blocks
 
     async def _keep_blocks(self, blocks: list[bytes]) -> list[Chunk] | GoStoreError:
-        """The error is for the caller of :meth:`append` or :meth:`commit`: it is no failure of this node's tasks."""
+        """Store ``blocks`` as a background task, and return the chunks or the error.
+
+        The error is returned, not raised, because it belongs to the caller of :meth:`append` or :meth:`commit` and is
+        not a failure of the node's task.
+        """
         try:
             return await self.keep(blocks)
         except GoStoreError as error:
@@ -352,16 +368,16 @@ class Writer:
             self._leave(storing=True)
 
     def _leave(self, *, storing: bool = False) -> None:
-        """Give back the places of what is stored, or all."""
-        places, self._held_storing = self._held_storing, 0
-        self._shop.room.storing -= places
+        """Release this writer's budget slots: with ``storing`` only those of the stored batch, otherwise all."""
+        slots, self._held_storing = self._held_storing, 0
+        self._shop.room.storing -= slots
         if not storing:
-            places, self._held = places + self._held, 0
-        if places:
-            self._shop.room.give(places)
+            slots, self._held = slots + self._held, 0
+        if slots:
+            self._shop.room.give(slots)
 
     async def _stored(self) -> None:
-        """Wait for the batch that is being stored. Raises what went wrong with it."""
+        """Wait for the batch that is being stored in the background, and raise its error if it failed."""
         if self._storing is not None:
             chunks = await self._storing
             if isinstance(chunks, GoStoreError):
@@ -370,13 +386,13 @@ class Writer:
             self._storing = None
 
     def abort(self) -> None:
-        """The write does not happen; what it stored is collected."""
+        """Cancel the write. The chunks that it has already stored are garbage-collected."""
         storing, self._storing = self._storing, None
         self._buffer.clear()
         self._leave()
         if storing is None and self._intent is None:
             return
-        with contextlib.suppress(RuntimeError):  # the node is stopping: a later collection gives the intent up
+        with contextlib.suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
             self._shop.env.tasks.start(self._give_up(storing), name="give up an intent")
 
     async def _give_up(self, storing: asyncio.Task[list[Chunk] | GoStoreError] | None) -> None:
@@ -397,9 +413,10 @@ class _Session:
 
 
 class Sessions:
-    """Uploads that take several calls: ``begin``, ``append`` with growing offsets, ``commit`` or ``abort``.
+    """The open upload sessions of one node, for files that are written with several calls.
 
-    A session that was not used for the time of the lease is aborted.
+    A session consists of ``begin``, ``append`` calls with increasing offsets, and ``commit`` or ``abort``. It is
+    aborted if it stays idle for longer than the lease (``fs.intent_lease_s``).
     """
 
     def __init__(self, shop: Workshop) -> None:
@@ -410,7 +427,7 @@ class Sessions:
         return len(self._sessions)
 
     def begin(self, writer: Writer) -> str:
-        """Open a session for a write. Raises ``Unavailable`` when there are :data:`SESSIONS_MAX`."""
+        """Open a session for ``writer`` and return its ID. Raises ``Unavailable`` at :data:`SESSIONS_MAX` sessions."""
         if len(self._sessions) >= SESSIONS_MAX:
             raise Unavailable(
                 f"{self._shop.env.name} has {SESSIONS_MAX} uploads in progress; try again later or on another node"
@@ -420,49 +437,52 @@ class Sessions:
         return session
 
     async def append(self, session: str, offset: int, data: bytes | memoryview) -> int:
-        """Add the bytes at ``offset``, which is the size so far; returns the new size. Raises ``BadRequest``."""
-        found = self._get(session)
-        async with found.lock:
+        """Append ``data`` to an upload and return its new size.
+
+        Raises ``BadRequest`` unless ``offset`` equals the upload's current size.
+        """
+        upload = self._get(session)
+        async with upload.lock:
             self._get(session)  # it may have ended while this call waited
-            if offset != found.writer.size:
-                raise BadRequest(f"offset = {offset}: this upload has {found.writer.size} bytes; continue from there")
+            if offset != upload.writer.size:
+                raise BadRequest(f"offset = {offset}: this upload has {upload.writer.size} bytes; continue from there")
             try:
-                await found.writer.append(data)
+                await upload.writer.append(data)
             except BaseException:
                 self._sessions.pop(session, None)
                 raise
-            return found.writer.size
+            return upload.writer.size
 
     async def commit(self, session: str) -> Header:
-        found = self._get(session)
-        async with found.lock:
+        upload = self._get(session)
+        async with upload.lock:
             self._get(session)
             del self._sessions[session]
-            return await found.writer.commit()
+            return await upload.writer.commit()
 
     async def abort(self, session: str) -> None:
-        found = self._get(session)
-        found.writer.wanted = False
-        async with found.lock:
+        upload = self._get(session)
+        upload.writer.wanted = False
+        async with upload.lock:
             if self._sessions.pop(session, None) is not None:
-                found.writer.abort()
+                upload.writer.abort()
 
     def _get(self, session: str) -> _Session:
-        found = self._sessions.get(session)
-        if found is None:
+        upload = self._sessions.get(session)
+        if upload is None:
             raise NotFound(
                 f"there is no upload {session!r:.50} on {self._shop.env.name}: it has ended, or was idle for longer "
                 f"than {self._shop.config.intent_lease_s:g} s; start again"
             )
-        found.used_s = asyncio.get_running_loop().time()
-        return found
+        upload.used_s = asyncio.get_running_loop().time()
+        return upload
 
     async def run(self) -> None:
-        """Abort the sessions whose clients have gone, until cancelled."""
+        """Periodically abort the sessions whose lease has expired, until cancelled."""
         loop, lease_s = asyncio.get_running_loop(), self._shop.config.intent_lease_s
         while True:
             await asyncio.sleep(lease_s / 4)
-            for session, found in list(self._sessions.items()):
-                if loop.time() - found.used_s > lease_s and not found.lock.locked():
+            for session, upload in list(self._sessions.items()):
+                if loop.time() - upload.used_s > lease_s and not upload.lock.locked():
                     del self._sessions[session]
-                    found.writer.abort()
+                    upload.writer.abort()

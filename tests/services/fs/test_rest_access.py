@@ -106,7 +106,7 @@ def test_who_may_ask(kit: SimpleNamespace) -> None:
         assert "gostore_fs_writes" in metrics
         named = {line.split()[2] for line in metrics.splitlines() if line.startswith("# HELP")}
         assert named == {line.partition("{")[0] for line in metrics.splitlines() if not line.startswith("#")}
-        assert "The figure" not in metrics, "each is described"
+        assert "The metric" not in metrics, "each is described"
         assert (await http("GET", "/?part=openapi", 200))[1]["openapi"] == "3.1.0"
 
     rest(kit, main)

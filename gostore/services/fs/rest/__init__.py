@@ -1,4 +1,4 @@
-"""The file system over HTTP, on every node: :mod:`.server` says what it serves."""
+"""The file system's REST API, which every node serves. :mod:`gostore.services.fs.rest.server` lists its routes."""
 
 from gostore.services.fs.rest.server import RestServer
 

@@ -1,4 +1,4 @@
-"""Request bodies: bounded, and freed from the envelope of an HTML form."""
+"""Streaming of HTTP request bodies with a size limit, including the files of a multipart form."""
 
 from __future__ import annotations
 
@@ -15,14 +15,17 @@ from gostore.services.fs.connections import BoundedServer
 from gostore.services.fs.rest.problems import Refusal
 
 PIECE_BYTES: Final = 64 * 1024
-"""Of a body that are taken from the connection at a time."""
+"""Number of bytes of a request body that are read from the connection at a time."""
 FORM_PIECE_BYTES: Final = 256 * 1024
 FORM_OVERHEAD_BYTES: Final = 64 * 1024
-"""What the envelope of a form may add to the size of its files."""
+"""Allowance for multipart boundaries and headers, by which a form's body may exceed the size limit."""
 
 
 class Body:
-    """The body of one request. ``size_max``: bytes. Raises at once what speaks against reading it at all."""
+    """A streaming reader for the body of one HTTP request, limited to ``size_max`` bytes.
+
+    The constructor raises an error if the request has no declared length and is not chunked, or is too large.
+    """
 
     def __init__(self, request: web.BaseRequest, server: BoundedServer, size_max: int) -> None:
         self._request = request
@@ -36,13 +39,13 @@ class Body:
             raise TooLarge(f"the body has {length} bytes; rest.body_size_bytes_max allows {size_max}")
 
     def accept(self) -> None:
-        """Nothing speaks against the body: a sender that asked first is told to go on (RFC 9110, 10.1.1)."""
+        """Send ``100 Continue`` if the client waits for it before sending the body (RFC 9110, section 10.1.1)."""
         transport = self._request.transport
         if self._request.headers.get("Expect", "").lower() == "100-continue" and transport is not None:
             transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
 
     async def pieces(self) -> AsyncGenerator[bytes, None]:
-        """The bytes as they were sent. Raises ``TooLarge``."""
+        """Yield the raw body in blocks as it arrives. Raises ``TooLarge`` once it exceeds the size limit."""
         size = 0
         while True:
             with self._server.waiting(self._request):
@@ -55,9 +58,10 @@ class Body:
             del piece
 
     async def files(self) -> AsyncIterator[tuple[str, str, AsyncGenerator[bytes, None]]]:
-        """(name, type, bytes) of each file of a form, in order; read each before the next.
+        """Yield ``(file name, MIME type, content stream)`` for each file of a multipart form, in order.
 
-        Raises ``BadRequest`` for a field that is no file, as it would be lost.
+        Read each stream before requesting the next file. Raises ``BadRequest`` for a field that is not a file, because
+        its value would be lost.
         """
         with _readable():
             reader = MultipartReader(self._request.headers, self._request.content)
@@ -72,13 +76,13 @@ class Body:
             if not part.filename:
                 first = await self._piece(part)
                 if not first:
-                    continue  # an empty field, or one for a file of which none was chosen
+                    continue  # an empty field, or a file input with no file selected
                 if part.filename is None:
                     raise BadRequest(f"the field {part.name!r:.50} of the form is not a file; send files only")
             yield part.filename, part.headers.get("Content-Type", ""), self._part(part, first)
 
     async def _part(self, part: BodyPartReader, first: bytes) -> AsyncGenerator[bytes, None]:
-        """``first``: what was read of it already."""
+        """Yield the content of one form part in blocks, starting with ``first``, the bytes already read from it."""
         size = 0
         while piece := first or await self._piece(part):
             first = b""
@@ -91,7 +95,7 @@ class Body:
             return bytes(await part.read_chunk(FORM_PIECE_BYTES))
 
     async def small(self, size_max: int) -> bytes:
-        """All of it. Raises ``TooLarge``."""
+        """Read and return the entire body. Raises ``TooLarge`` if it exceeds ``size_max`` bytes."""
         body = bytearray()
         async for piece in self.pieces():
             body += piece
@@ -106,7 +110,7 @@ class Body:
 
 @contextmanager
 def _readable() -> Iterator[None]:
-    """Raises ``BadRequest`` for what aiohttp says of a malformed form."""
+    """Convert aiohttp's errors for a malformed multipart form into ``BadRequest``."""
     try:
         yield
     except (ValueError, AssertionError, HttpProcessingError) as error:

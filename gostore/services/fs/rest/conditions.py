@@ -1,4 +1,4 @@
-"""Conditional requests and ranges (RFC 9110, sections 13 and 14), as functions of header fields."""
+"""Parsing and evaluation of HTTP conditional requests and range requests (RFC 9110, sections 13 and 14)."""
 
 from __future__ import annotations
 
@@ -17,30 +17,33 @@ from gostore.services.fs.header import Header, check
 from gostore.services.fs.rest.problems import Refusal
 
 RANGES_MAX: Final = 64
-"""Ranges of one request; one that asks for more gets the whole file."""
+"""Maximum number of byte ranges in one HTTP request. A request with more gets the whole file."""
 _TAG = re.compile(r'(W/)?"([^"]*)"|([^\s,"]+)')
 _RANGE = re.compile(r"(\d{0,19})\s*-\s*(\d{0,19})")
 
 
 class Fields(Protocol):
-    """Header fields, of which one may come several times."""
+    """The interface of HTTP header fields in which one name may occur several times."""
 
     def getall(self, key: str, default: list[str]) -> list[str]: ...
 
 
 def tags(fields: Fields, name: str, *, weak: bool) -> tuple[str, ...] | None:
-    """The ETags of a field, None when it is not there. ``weak``: those marked as weak count too."""
-    given = fields.getall(name, [])
-    if not given:
+    """Return the ETags listed in the header field ``name``, or None if it is absent.
+
+    Weak ETags are included only if ``weak`` is set.
+    """
+    values = fields.getall(name, [])
+    if not values:
         return None
-    text = ", ".join(given)
+    text = ", ".join(values)
     if text.strip() == ANY:
         return (ANY,)
-    return tuple(found[2] if found[3] is None else found[3] for found in _TAG.finditer(text) if weak or not found[1])
+    return tuple(tag[2] if tag[3] is None else tag[3] for tag in _TAG.finditer(text) if weak or not tag[1])
 
 
 def seconds(text: str | None) -> int | None:
-    """An HTTP date as seconds since 1970; None for none, and for what is no date."""
+    """Parse an HTTP date into seconds since 1970. Return None if ``text`` is missing or invalid."""
     try:
         date = parsedate_to_datetime(text or "")
     except (ValueError, TypeError, OverflowError):
@@ -49,7 +52,7 @@ def seconds(text: str | None) -> int | None:
 
 
 def write_condition(fields: Fields, plain: Mapping[str, str]) -> Condition:
-    """What must hold when a request that changes something is carried out."""
+    """Build the precondition of a write from ``If-Match``, ``If-None-Match`` and ``If-Unmodified-Since``."""
     match, none_match = tags(fields, "If-Match", weak=False), tags(fields, "If-None-Match", weak=True)
     date_s = seconds(plain.get("If-Unmodified-Since")) if match is None else None
     if match is None and none_match is None and date_s is None:
@@ -58,7 +61,10 @@ def write_condition(fields: Fields, plain: Mapping[str, str]) -> Condition:
 
 
 def read_condition(fields: Fields, plain: Mapping[str, str], header: Header) -> bool:
-    """Whether the data are to be sent: False means that the client has them (304). Raises ``PreconditionFailed``."""
+    """Evaluate a read's conditional headers, and return False if the client's copy is current (status 304).
+
+    Raises ``PreconditionFailed`` if ``If-Match`` or ``If-Unmodified-Since`` fails.
+    """
     wanted = write_condition(fields, plain)
     check(Condition(wanted.match, None, wanted.unmodified_ms), header.path, header)
     if wanted.none_match is not None:
@@ -73,7 +79,7 @@ def read_condition(fields: Fields, plain: Mapping[str, str], header: Header) -> 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """Bytes ``offset <= position < offset + size``."""
+    """One byte range of a file in an HTTP range request: ``size`` bytes starting at ``offset``."""
 
     offset: int
     size: int
@@ -83,7 +89,10 @@ class Part:
 
 
 def ranges(plain: Mapping[str, str], header: Header) -> list[Part]:
-    """The parts that are asked for; none: the whole. What is no range of bytes is ignored. Raises :class:`Refusal`."""
+    """Return the byte ranges that the ``Range`` header requests, or an empty list for the whole file.
+
+    A malformed header is ignored. Raises :class:`Refusal` (status 416) if no range overlaps the file.
+    """
     unit, equals, listed = plain.get("Range", "").partition("=")
     if not equals or unit.strip().lower() != "bytes" or not _is_current(plain.get("If-Range"), header):
         return []
@@ -103,20 +112,21 @@ def ranges(plain: Mapping[str, str], header: Header) -> list[Part]:
         if low < high:
             parts.append(Part(low, high - low))
         elif not first and int(last):
-            return []  # the last bytes of an empty file are all there are
+            return []  # a suffix range of an empty file is the whole file
     if not parts:
         raise Refusal(
             HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
-            f"{header.path} has {header.size} bytes; {listed:.100} names none of them",
+            f"{header.path} has {header.size} bytes; {listed:.100} is outside the file",
             {"Content-Range": f"bytes */{header.size}"},
         )
-    # Many overlapping parts would cost more than the file.
+    # Send the whole file if overlapping ranges would add up to more than its size.
     return parts if sum(part.size for part in parts) <= header.size else []
 
 
 def _is_current(text: str | None, header: Header) -> bool:
-    """Whether ``If-Range`` names the version that there is, by a strong ETag.
+    """Return whether ``If-Range`` is absent or holds the strong ETag of the file's current version.
 
-    A date never does: two versions may have the date of one second, and parts of both would be joined (section 13.1.5).
+    A date never matches: two versions may be written in the same second, and the client would then combine parts of
+    both (RFC 9110, section 13.1.5).
     """
     return text is None or text == f'"{header.etag}"'

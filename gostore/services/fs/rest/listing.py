@@ -1,4 +1,4 @@
-"""Directories: as JSON page by page, and as an HTML page for browsers and for programs that follow links."""
+"""Directory listings over HTTP: paginated JSON, or an HTML page for browsers and programs that follow links."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from gostore.services.fs.rest.page import page_end, page_start
 from gostore.services.fs.rest.problems import begin
 
 LISTED: Final = 100
-"""Entries of a JSON listing that names no limit."""
+"""Default number of entries per page of a JSON directory listing."""
 FOLLOWERS: Final = ("wget/", "rclone/")
-"""Programs that accept anything, and follow links: they get HTML, as from any web server."""
+"""User-Agent prefixes of programs that follow links. They get HTML listings, as from any web server."""
 
 
 def wants_html(request: web.BaseRequest) -> bool:
-    """Whether a directory is shown as a page: when HTML is asked for by name, or by a program that follows links."""
+    """Return whether to list a directory as HTML: if the client requests HTML, or is a program that follows links."""
     wanted = query.choice(request, "format", ("", "json", "html"))
     if wanted:
         return wanted == "html"
-    if request.rel_url.query.get("part") == "head":  # of a directory its header and, as always, its entries
+    if request.rel_url.query.get("part") == "head":  # for a directory, this returns its header and entries as JSON
         return False
     accept = request.headers.get("Accept", "").lower()
     if "text/html" in accept:
@@ -41,17 +41,17 @@ def wants_html(request: web.BaseRequest) -> bool:
 async def list_directory(
     env: Env, fs: FileSystem, server: BoundedServer, request: web.BaseRequest, header: Header
 ) -> web.StreamResponse:
-    """A directory; ``?start=`` and ``?limit=`` ask for one page of it."""
+    """Respond with a directory listing as HTML or JSON. ``?start=`` and ``?limit=`` select a page of JSON."""
     limit = query.number(request, "limit", LISTED, 1, LIST_LIMIT_MAX)
     start = request.rel_url.query.get("start", "")
     if wants_html(request):
         return await _html(env, fs, server, request, header)
     page = await fs.tree.children(header.path, start, limit)
-    told = header.to_wire() | {
+    body = header.to_wire() | {
         "children": [child.to_child() for child in page.children],
         "next_start": page.next_start,
     }
-    response = web.json_response(told, headers={"Vary": "Accept, User-Agent", "Cache-Control": "private, no-cache"})
+    response = web.json_response(body, headers={"Vary": "Accept, User-Agent", "Cache-Control": "private, no-cache"})
     if page.next_start is not None:
         following = f"{quote(header.path)}?start={quote(page.next_start, safe='')}&limit={limit}"
         if "format" in request.rel_url.query:
@@ -63,10 +63,10 @@ async def list_directory(
 async def _html(
     env: Env, fs: FileSystem, server: BoundedServer, request: web.BaseRequest, header: Header
 ) -> web.StreamResponse:
-    """All entries, sent as they are read."""
+    """Stream an HTML page with all entries of a directory, sending each page of entries as it is read."""
     if not request.rel_url.raw_path.endswith("/"):  # links are relative to the directory
-        asked = request.rel_url.raw_query_string
-        location = f"{quote(header.path)}/" + (f"?{asked}" if asked else "")
+        query_string = request.rel_url.raw_query_string
+        location = f"{quote(header.path)}/" + (f"?{query_string}" if query_string else "")
         return web.Response(status=HTTPStatus.PERMANENT_REDIRECT, headers={"Location": location, "Vary": "Accept"})
     nonce = f"{env.rng.getrandbits(96):024x}"
     policy = (
@@ -104,7 +104,7 @@ async def _html(
 def _row(child: Header) -> str:
     slash = "/" if child.is_directory else ""
     size: Any = "" if child.is_directory else f"{child.size:,}"
-    # ./ in front: a colon in the name would make a scheme of it.
+    # Prefix "./", or a name with a colon would be parsed as a URL scheme.
     link = f'<a href="./{quote(child.name, safe="")}{slash}">{escape(child.name)}{slash}</a>'
     kind = "directory" if child.is_directory else child.type
     time = f'<time data-ms="{stamp_wall_ms(child.mtime)}"></time>'

@@ -1,4 +1,4 @@
-"""The HTML around a listing. Without its script it is a plain list of links; with it, files can be dropped on it."""
+"""The HTML template of a directory listing: a plain list of links, with a script that adds drag-and-drop upload."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ drop.append(button("new directory", "Make a directory here", async () => {
 if (!document.querySelector("tbody tr")) say("This directory is empty.");
 for (const row of document.querySelectorAll("tbody tr")) {
   const link = row.querySelector("a"), cell = row.insertCell(), url = link.getAttribute("href");
-  cell.append(button("where", "Where it lies on the ring", async () => {
+  cell.append(button("where", "Show where it is stored on the ring", async () => {
     const place = await ask("GET", url + "?part=place");
     const holders = (chunk) => chunk.held.join(", ") || "no node";
     const chunks = place.chunks.map((c) => `  chunk ${c.chunk.slice(0, 12)} at ${c.token}: on ${holders(c)}`);
@@ -78,7 +78,7 @@ for (const row of document.querySelectorAll("tbody tr")) {
 
 
 def page_start(path: str, nonce: str, *, up: bool) -> str:
-    """Up to the first row. ``path``: escaped."""
+    """Return the HTML that precedes the first row of a listing. ``path`` must already be HTML-escaped."""
     return (
         f'<!doctype html>\n<html lang="en"><head><meta charset="utf-8"><title>{path}</title>'
         f'<meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="data:,">'

@@ -1,4 +1,4 @@
-"""Errors as HTTP tells them: problem details (RFC 9457)."""
+"""Conversion of GoStore errors to HTTP responses in the problem details format (RFC 9457)."""
 
 from __future__ import annotations
 
@@ -49,20 +49,23 @@ _STATUS: Final[dict[type[GoStoreError], HTTPStatus]] = {
 
 
 SHARED: Final[ContextVar[Mapping[str, str]]] = ContextVar("shared", default=MappingProxyType({}))
-"""Header fields that all answers to the running request get."""
+"""The header fields (for CORS) to add to any response to the current HTTP request."""
 BEGUN: Final[ContextVar[web.StreamResponse | None]] = ContextVar("begun", default=None)
-"""The answer to the running request whose head was sent: whatever fails from then on can only break the connection."""
+"""The current request's response once its headers have been sent, or None before that.
+
+After that point, an error can only be signalled by aborting the connection.
+"""
 
 
 async def begin(request: web.BaseRequest, response: web.StreamResponse) -> None:
-    """Send the head of an answer."""
+    """Send the status line and headers of a streaming response, and record that it has begun."""
     response.headers.extend(SHARED.get())
     BEGUN.set(response)
     await response.prepare(request)
 
 
 class Refusal(Exception):
-    """What only HTTP knows; ``fields`` are added to the answer."""
+    """An HTTP-level error with an explicit ``status`` and no GoStore equivalent. ``fields`` are extra headers."""
 
     def __init__(self, status: HTTPStatus, message: str, fields: Mapping[str, str] | None = None) -> None:
         super().__init__(message)
@@ -77,7 +80,7 @@ def problem(
     status: HTTPStatus | None = None,
     fields: Mapping[str, str] | None = None,
 ) -> web.Response:
-    """The answer that tells of an error."""
+    """Return the ``application/problem+json`` response for ``error``, with the matching HTTP status by default."""
     status = status or _STATUS.get(type(error), HTTPStatus.INTERNAL_SERVER_ERROR)
     if isinstance(error, NotADirectory) and method in {"GET", "HEAD"}:
         status = HTTPStatus.NOT_FOUND

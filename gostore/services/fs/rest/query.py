@@ -1,4 +1,4 @@
-"""Query parameters: each is checked, and a wrong one is named with what is allowed."""
+"""Validation of URL query parameters. An invalid one raises ``BadRequest`` with its name and allowed values."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from aiohttp import web
 from gostore.core.errors import BadRequest
 
 OFFSET_MAX: Final = 1 << 62
-# A plus sign in a query stands for a blank; in image/svg+xml it was meant as it is.
+# URL decoding turns a plus sign into a space. Inside a MIME type such as image/svg+xml, restore the plus.
 _PLUS = re.compile(r"(?<=[^ ;]) (?=[^ ;])")
 
 
 def choice(request: web.BaseRequest, name: str, allowed: Sequence[str]) -> str:
-    """The first of ``allowed`` is the default."""
+    """Return the query parameter ``name``, which must be in ``allowed`` and defaults to its first item."""
     text = request.rel_url.query.get(name, allowed[0])
     if text not in allowed:
         raise BadRequest(f"{name} = {text!r:.50}: allowed are {', '.join(allowed)}")

@@ -1,4 +1,7 @@
-"""GET and HEAD: data, headers, versions and places. Directories are in :mod:`.listing`."""
+"""Handlers for GET and HEAD requests: a file's content, header, versions and storage locations.
+
+Directory listings are in :mod:`gostore.services.fs.rest.listing`.
+"""
 
 from __future__ import annotations
 
@@ -24,15 +27,15 @@ from gostore.services.fs.types import ASCII, names_charset
 
 PARTS = ("data", "head", "versions", "place")
 
-# Scripts in a stored page must not act with the rights of the user who opens it. Browsers run them in more types than
-# one would list, text/xsl among them. So all types are sandboxed, except those that are shown without running anything.
-# A browser shows no PDF in a sandbox; the scripts in one cannot use the origin.
+# Scripts in a stored file must not run with the rights of the user who opens it. Browsers run scripts in many types,
+# even text/xsl, so all types are sandboxed except those known to run nothing. PDF is exempt because browsers do not
+# display it in a sandbox, and its scripts cannot use the origin.
 _INERT = ("text/plain", "text/csv", "application/json", "application/pdf", "application/octet-stream")
 _INERT_KINDS = ("audio/", "video/", "font/", "image/")
 
 
 class Reading:
-    """What :class:`.server.RestServer` answers to GET and HEAD."""
+    """Handles the GET and HEAD requests of a :class:`RestServer`."""
 
     def __init__(self, env: Env, fs: FileSystem, server: BoundedServer) -> None:
         self._env = env
@@ -47,11 +50,11 @@ class Reading:
             if part == "place":
                 return web.json_response(await self._fs.locate(path))
             if header.is_directory and part == "versions":
-                raise IsADirectory(f"{header.path} is a directory, of which no versions are kept; list it")
+                raise IsADirectory(f"{header.path} is a directory, which has no versions; list it")
             if header.is_directory:
                 return await list_directory(self._env, self._fs, self._server, request, header)
             if part == "versions":
-                return web.json_response({"versions": [one.to_wire() for one in (header, *header.past)]})
+                return web.json_response({"versions": [revision.to_wire() for revision in (header, *header.past)]})
             if version:
                 header = _version(header, version)
             if part == "head":
@@ -59,7 +62,7 @@ class Reading:
             try:
                 return await self._data(request, header)
             except (Unavailable, Corrupt):
-                # Were its chunks collected because it is no longer the newest version?
+                # Retry if the file was overwritten, because its old chunks may have been garbage-collected.
                 if (
                     BEGUN.get() is not None
                     or attempt == READ_ATTEMPTS_MAX
@@ -99,7 +102,7 @@ class Reading:
     async def _together(
         self, header: Header, parts: list[Part], heads: list[bytes], end: bytes
     ) -> AsyncGenerator[bytes, None]:
-        """The body of an answer with several ranges: RFC 9110, 14.6."""
+        """Yield the ``multipart/byteranges`` body of a response with several ranges (RFC 9110, section 14.6)."""
         for part, head in zip(parts, heads, strict=True):
             yield head
             async with contextlib.aclosing(self._fs.stream(header, part.offset, part.size)) as pieces:
@@ -116,12 +119,12 @@ class Reading:
         content: AsyncGenerator[bytes, None],
     ) -> web.StreamResponse:
         async with contextlib.aclosing(content) as pieces:
-            # The first piece comes before the status line: what goes wrong until then is an ordinary error.
+            # Read the first block before sending the status line, so that an early failure gets an error response.
             piece = await anext(pieces, b"")
             await begin(request, response)
             while piece:
                 await self._write(request, response, piece)
-                del piece  # not in memory any more while the next waits for its turn
+                del piece  # free this block while waiting for the next
                 piece = await anext(pieces, b"")
         await response.write_eof()
         return response
@@ -132,10 +135,10 @@ class Reading:
 
 
 def _version(header: Header, version: int) -> Header:
-    for one in (header, *header.past):
-        if one.version == version:
-            return one
-    kept = ", ".join(str(one.version) for one in (header, *header.past))
+    for revision in (header, *header.past):
+        if revision.version == version:
+            return revision
+    kept = ", ".join(str(revision.version) for revision in (header, *header.past))
     raise NotFound(f"{header.path} has no version {version}; kept are {kept}")
 
 
@@ -145,7 +148,7 @@ def _part_head(boundary: str, part: Part, header: Header) -> bytes:
 
 
 def content_type(header: Header) -> str:
-    """With the charset that the bytes showed when they were written."""
+    """Return a file's ``Content-Type`` value, including the charset that was detected when it was written."""
     charset = header.attributes.charset
     if charset in {"", ASCII} or names_charset(header.type):
         return header.type
@@ -153,14 +156,14 @@ def content_type(header: Header) -> str:
 
 
 def describe(header: Header) -> dict[str, str]:
-    """The fields of an answer that carries a file."""
+    """Return the HTTP response headers for sending the content of a file."""
     assert header.content is not None, "directories are listed"
     fields: dict[str, Any] = {
         "Content-Type": content_type(header),
         "ETag": f'"{header.etag}"',
         "Last-Modified": http_date(stamp_wall_ms(header.mtime)),
         "Accept-Ranges": "bytes",
-        # A copy may be kept, and be used after asking whether it is still right.
+        # The client may cache the file, but must revalidate it before each use.
         "Cache-Control": "private, no-cache",
         "X-Content-Type-Options": "nosniff",
         "GoStore-Version": str(header.version),
@@ -176,15 +179,13 @@ def describe(header: Header) -> dict[str, str]:
 
 
 def _is_inert(type_: str) -> bool:
-    """Whether a browser that opens a file of this type runs nothing that is in it. Pictures in XML (SVG) may have
-    scripts.
-    """
+    """Return whether a browser opens files of this MIME type without running scripts. SVG may contain scripts."""
     plain = type_.partition(";")[0].strip().lower()
     return plain in _INERT or (plain.startswith(_INERT_KINDS) and not plain.endswith("xml"))
 
 
 def http_date(time_ms: int) -> str:
-    """RFC 9110, 5.6.7."""
+    """Format a time in milliseconds since 1970 as an HTTP date (RFC 9110, section 5.6.7)."""
     from email.utils import formatdate
 
     return formatdate(time_ms // 1000, usegmt=True)

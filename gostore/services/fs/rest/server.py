@@ -1,24 +1,25 @@
-"""The file system over HTTP, on every node: any of them serves any path.
+"""The HTTP server of the file system's REST API. Every node runs one, and can serve any path.
 
 =======================================  =============================================================================
-``GET /path``                            the data (200; 206 for ``Range``); of a directory its entries, as JSON page by
-                                         page, or as HTML for browsers and programs that follow links
-``GET /path?part=head``                  the header as JSON; also ``versions`` and ``place`` (where it lies)
-``HEAD /path``                           what GET would tell, in header fields
-``POST /path?type=MIME``, ``PUT``        write the whole file: 201 when it is new, else 200; its header as JSON
+``GET /path``                            the content (200; 206 for ``Range``); for a directory, its entries as paged
+                                         JSON, or as HTML for browsers and programs that follow links
+``GET /path?part=head``                  the header as JSON; also ``versions`` and ``place`` (storage locations)
+``HEAD /path``                           like GET, but only the header fields
+``POST /path?type=MIME``, ``PUT``        write the whole file: 201 if it is new, else 200; returns its header as JSON
 ``PUT /path?part=data&off=N``            write at an offset; ``off=end`` appends
 ``PUT /path?part=head``                  change the type and attributes
 ``POST /path?move=/from``, ``copy=``     rename, or copy without moving data
-``DELETE /path?recursive=1``             204
+``DELETE /path?recursive=1``             delete (204)
 ``GET /?part=health``                    also ``ready``, ``metrics`` (Prometheus) and ``openapi``
 =======================================  =============================================================================
 
-``docs/rest.md`` has the whole of it. What is no file is told by the query, so that a file may have any path.
+``docs/rest.md`` is the full reference. Resources other than files are selected by the query, so no path is reserved.
 
-Every request carries ``Authorization: Bearer <token>`` (or Basic, with the token as the password); the token is
-``gostore.core.auth.rest_token`` of the cluster's secret. Errors are problem details with the error's ``code`` and
-whether the operation surely did not happen (``definite``). Bodies are streamed both ways: an upload is read as fast as
-its chunks are stored, a download as fast as it is taken.
+Requests carry ``Authorization: Bearer <token>`` (or Basic, with the token as the password). The API token is derived
+from the cluster's secret by :func:`gostore.core.auth.rest_token`. Errors are returned as problem details with the
+error's ``code`` and ``definite``, which says whether the operation definitely did not happen. Bodies are streamed in
+both directions with backpressure: an upload is read as fast as its chunks are stored, and a download is produced as
+fast as the client reads it.
 """
 
 from __future__ import annotations
@@ -47,11 +48,11 @@ from gostore.services.fs.rest.reading import Reading
 from gostore.services.fs.rest.writing import Writing
 
 LINGER_S: Final = 1.0
-"""How long a refused upload's remainder is still read, so that its sender sees the answer."""
+"""Seconds for which the server keeps reading a rejected upload, so that the client receives the error response."""
 STOP_TIMEOUT_S: Final = 1.0
-"""Time for running requests to end when the node stops."""
+"""Seconds that requests in flight get to finish when the node stops."""
 LINE_SIZE_BYTES_MAX: Final = 32 * 1024
-"""Of a request: a path of 4 KiB takes three times as much when it is percent-encoded."""
+"""Maximum size of an HTTP request line. A 4 KiB path triples in size when it is percent-encoded."""
 PREFLIGHT_AGE_S: Final = 600
 
 _METHODS: Final = "GET, HEAD, POST, PUT, DELETE, OPTIONS"
@@ -63,9 +64,10 @@ _TOLD: Final = "Content-Range, ETag, GoStore-Version, Link, Location, Repr-Diges
 
 
 class RestServer:
-    """The HTTP server of one node. ``port``: the actual one after :meth:`start`, 0 when there is none.
+    """The HTTP server that exposes the file system's REST API on one node.
 
-    ``sources``: whose figures ``?part=metrics`` tells; other parts of the node may be added.
+    ``port`` is the actual port after :meth:`start`, or 0 if REST is disabled. ``sources`` holds the components whose
+    statistics ``?part=metrics`` reports; the node may add others.
     """
 
     def __init__(self, env: Env, fs: FileSystem, config: NodeConfig) -> None:
@@ -79,27 +81,27 @@ class RestServer:
         self._server: BoundedServer
         self.sources: watching.Sources = {"fs": fs.statistics, "fs_held": fs.status}
         self.alarms: watching.Alarms = dict
-        """Metrics for alarms; the node sets them."""
+        """A function that returns the metrics intended for alerting. The node sets it."""
         self.port = 0
 
     async def start(self) -> None:
-        """Listen, on the socket handed in when there is one. Raises ``ConfigError`` when that is impossible."""
+        """Start listening, on the inherited socket if there is one. Raises ``ConfigError`` if that fails."""
         if self._config.port < 0:
             return
         server = self._server = BoundedServer(
             self._handle, self._env.connections_max // 2, access_log=None, lingering_time=LINGER_S,
             auto_decompress=False, max_line_size=LINE_SIZE_BYTES_MAX, read_bufsize=PIECE_BYTES,
-            handler_cancellation=True,  # a client that hangs up may have written the file through another node
+            handler_cancellation=True,  # a client that disconnects may have rewritten the file on another node
         )  # fmt: skip
         self._reading = Reading(self._env, self._fs, server)
         self._writing = Writing(self._fs, server, self._config.body_size_bytes_max)
         runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=STOP_TIMEOUT_S)
         await runner.setup()
         self._runner = runner
-        given = self._env.sockets.get("rest")
+        inherited_socket = self._env.sockets.get("rest")
         try:
-            if given is not None:
-                await web.SockSite(runner, given).start()
+            if inherited_socket is not None:
+                await web.SockSite(runner, inherited_socket).start()
             else:
                 await web.TCPSite(runner, self._host, self._config.port).start()
         except OSError as error:
@@ -111,7 +113,7 @@ class RestServer:
         self.port = runner.addresses[0][1]
 
     async def stop(self) -> None:
-        """Close; running requests have :data:`STOP_TIMEOUT_S`."""
+        """Stop the server, giving requests in flight :data:`STOP_TIMEOUT_S` seconds to finish."""
         runner, self._runner = self._runner, None
         if runner is not None:
             await runner.cleanup()
@@ -121,8 +123,8 @@ class RestServer:
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         SHARED.set(self._shared(request))
         BEGUN.set(None)
-        with self._server.serving(request) as room:
-            if room:
+        with self._server.serving(request) as admitted:
+            if admitted:
                 response = await self._serve(request)
             else:
                 error = Unavailable(f"{self._env.name} serves {REQUESTS_MAX} requests already; try again")
@@ -140,7 +142,7 @@ class RestServer:
         except Refusal as refused:
             return problem(refused.error, request.method, refused.status, refused.fields)
         except (ClientError, ConnectionError):
-            # The client has gone: there is no answer to send.
+            # The client has disconnected, so no response can be sent.
             _abort(request)
             return web.Response(status=HTTPStatus.BAD_REQUEST)
         except Exception as error:
@@ -150,8 +152,8 @@ class RestServer:
         answered = BEGUN.get()
         if answered is None:
             return response
-        # The status is sent; only a connection that breaks too early can still tell that this is not all.
-        self._env.log.warning("%s %s broke off: %s", request.method, request.rel_url, cause)
+        # The status line was already sent, so only aborting the connection can signal an incomplete response.
+        self._env.log.warning("%s %s was aborted mid-response: %s", request.method, request.rel_url, cause)
         _abort(request)
         return answered
 
@@ -177,15 +179,18 @@ class RestServer:
         if request.method == "DELETE":
             return await self._writing.delete(request, path)
         raise Refusal(
-            HTTPStatus.METHOD_NOT_ALLOWED, f"{request.method} is not served; {_METHODS} are", {"Allow": _METHODS}
+            HTTPStatus.METHOD_NOT_ALLOWED, f"{request.method} is not supported; use {_METHODS}", {"Allow": _METHODS}
         )
 
-    # --- who asks
+    # --- authorization and CORS
 
     def _authorize(self, request: web.BaseRequest, reads: bool) -> None:
-        """Raises ``Unauthorized``, and ``Refusal`` for a page of another origin that uses a browser's password."""
-        given = request.headers.get("Authorization", "").encode("utf-8", "surrogateescape")
-        scheme, _, credentials = given.partition(b" ")
+        """Check the request's API token, and raise ``Unauthorized`` if it is missing or wrong.
+
+        Also raises ``Refusal`` for a cross-origin write with a browser's stored password (cross-site request forgery).
+        """
+        authorization = request.headers.get("Authorization", "").encode("utf-8", "surrogateescape")
+        scheme, _, credentials = authorization.partition(b" ")
         by_browser = scheme.lower() == b"basic"
         if by_browser:
             try:
@@ -196,7 +201,7 @@ class RestServer:
             credentials = b""
         if not any([hmac.compare_digest(credentials.strip(), token) for token in self._tokens]):
             raise Unauthorized("send `Authorization: Bearer TOKEN`; `gostore token` prints it")
-        # A browser sends the password that it knows with every request, also for a page of another site.
+        # A browser sends its stored password with every request, even one that another site's page triggers.
         origin = request.headers.get("Origin")
         if not by_browser or reads or origin is None or origin in self._config.cors_origins:
             return
@@ -204,7 +209,7 @@ class RestServer:
             raise Refusal(HTTPStatus.FORBIDDEN, f"a page of {origin:.100} may not change files here with your password")
 
     def _shared(self, request: web.BaseRequest) -> dict[str, str]:
-        """The fields that let pages of the origins in ``rest.cors_origins`` read the answer."""
+        """Return the CORS headers that allow the origins in ``rest.cors_origins`` to read the response."""
         origin, allowed = request.headers.get("Origin"), self._config.cors_origins
         if not allowed:
             return {}

@@ -1,4 +1,4 @@
-"""What programs ask that watch over a node: health, readiness, metrics."""
+"""The HTTP monitoring endpoints of a node: health check, readiness check and Prometheus metrics."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from gostore.env import Env
 from gostore.services.fs.filesystem import FileSystem
 
 READY_TIMEOUT_S: Final = 2.0
-"""For db to answer a probe."""
+"""Seconds that the readiness check waits for db to return the root directory."""
 
 Sources = dict[str, Callable[[], Mapping[str, Any]]]
-"""Part of the node -> its figures."""
+"""Maps the name of a node component to a function that returns its statistics."""
 
 Alarms = Callable[[], Mapping[str, tuple[str, float, str]]]
-"""Gives for the name of a metric its type, value and description."""
+"""A function that returns the metrics for alerting, as name -> (Prometheus type, value, description)."""
 
 ABOUT: Final[Mapping[str, str]] = {
     "fs_reads": "Files read.",
@@ -30,8 +30,8 @@ ABOUT: Final[Mapping[str, str]] = {
     "fs_written_bytes": "Bytes written.",
     "fs_deletes": "Files and directories deleted.",
     "fs_conflicts": "Transactions of the file system that were repeated because of a conflict.",
-    "fs_intents_open": "Writes under way that have announced their chunks.",
-    "fs_uploads_open": "Uploads under way.",
+    "fs_intents_open": "Writes in flight that have announced their chunks.",
+    "fs_uploads_open": "Uploads in progress.",
     "fs_repairs_pending": "Chunks that may have too few or too many copies.",
     "fs_chunks_copied": "Missing copies of chunks that this node has made.",
     "fs_chunks_healed": "Damaged copies of this node that were replaced by intact ones.",
@@ -39,7 +39,7 @@ ABOUT: Final[Mapping[str, str]] = {
     "fs_chunks_found_damaged": "Damaged copies that were found here.",
     "fs_surplus_removed": "Copies removed because other nodes hold them now.",
     "fs_chunks_removed": "Chunks removed.",
-    "fs_collections": "Searches for chunks that no file uses.",
+    "fs_collections": "Garbage collections of unreferenced chunks.",
     "fs_held_chunks": "Chunks held now.",
     "fs_held_bytes": "Bytes of the chunks held now.",
     "fs_held_repair_active": "1 while missing copies are looked for or made.",
@@ -50,16 +50,19 @@ ABOUT: Final[Mapping[str, str]] = {
     "fs_held_repair_damaged": "Damaged copies that were found here.",
     "fs_held_disk_free_bytes": "Free bytes of the disk.",
 }
-"""What the figures mean, since the start of the node unless they say *now*."""
+"""The Prometheus help text of each file system metric. Counters are cumulative since the node started."""
 
 
 def health(env: Env) -> web.Response:
-    """This node answers; it says nothing of the others."""
+    """Return the response to a liveness check, which shows only that this node is responding."""
     return web.json_response({"status": "ok", "node": env.name})
 
 
 async def ready(env: Env, fs: FileSystem) -> web.Response:
-    """Whether this node is online and can read the file system. Raises ``Unavailable``."""
+    """Return the response to a readiness check.
+
+    Raises ``Unavailable`` unless this node is online and can read the file system.
+    """
     if not fs.online:
         raise Unavailable(f"{env.name} is not online yet")
     try:
@@ -71,7 +74,7 @@ async def ready(env: Env, fs: FileSystem) -> web.Response:
 
 
 def metrics(env: Env, alarms: Alarms, sources: Sources) -> web.Response:
-    """The figures of the node's parts, in the text format of Prometheus: first those with a type, for alarms."""
+    """Return the node's metrics in the Prometheus text format, with the typed metrics for alerting first."""
     lines: list[str] = []
     for name, (kind, value, about) in alarms().items():
         lines += [
@@ -79,11 +82,11 @@ def metrics(env: Env, alarms: Alarms, sources: Sources) -> web.Response:
             f"# TYPE gostore_{name} {kind}",
             _sample(env, f"gostore_{name}", value),
         ]
-    for part, figures in sources.items():
-        for name, value in _flat(part, figures()):
+    for part, statistics in sources.items():
+        for name, value in _flat(part, statistics()):
             metric = f"gostore_{re.sub('[^a-zA-Z0-9_]', '_', name)}"
             lines += [
-                f"# HELP {metric} {ABOUT.get(name, f'The figure {name} of this node.')}",
+                f"# HELP {metric} {ABOUT.get(name, f'The metric {name} of this node.')}",
                 f"# TYPE {metric} untyped",
                 _sample(env, metric, value),
             ]
@@ -97,8 +100,8 @@ def _sample(env: Env, metric: str, value: float) -> str:
     return f'{metric}{{node="{env.name}"}} {float(value):.17g}'
 
 
-def _flat(prefix: str, figures: Mapping[str, Any]) -> Iterator[tuple[str, float]]:
-    for name, value in figures.items():
+def _flat(prefix: str, statistics: Mapping[str, Any]) -> Iterator[tuple[str, float]]:
+    for name, value in statistics.items():
         if isinstance(value, Mapping):
             yield from _flat(f"{prefix}_{name}", value)
         elif isinstance(value, (int, float)):

@@ -1,4 +1,4 @@
-"""POST, PUT and DELETE."""
+"""Handlers for the REST requests that change files and directories: POST, PUT and DELETE."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ _READ_ONLY: Final = (
     "path", "name", "exists", "directory", "size", "version", "next_version", "mtime", "mtime_ms", "etag", "checksum",
     "inline", "chunks", "children", "next_start",
 )  # fmt: skip
-"""Fields of a header that may come back in an update, and change nothing."""
+"""Read-only header fields, which are ignored if a client sends them back in a metadata update."""
 
 
 class Writing:
-    """What :class:`.server.RestServer` does for requests that change something. ``size_max``: of a body, in bytes."""
+    """Handles the POST, PUT and DELETE requests of a :class:`RestServer`. Bodies may have up to ``size_max`` bytes."""
 
     def __init__(self, fs: FileSystem, server: BoundedServer, size_max: int) -> None:
         self._fs = fs
@@ -43,11 +43,11 @@ class Writing:
         self._size_max = size_max
 
     async def write(self, request: web.BaseRequest, path: str) -> web.StreamResponse:
-        """POST and PUT, which mean the same."""
+        """Handle a POST or PUT request (they are equivalent) by dispatching on its query parameters."""
         condition = write_condition(request.headers, request.headers)
         sources = [name for name in ("move", "copy", "restore") if name in request.rel_url.query]
         if len(sources) > 1:
-            raise BadRequest(f"{' and '.join(sources)} exclude each other: ask for one")
+            raise BadRequest(f"{' and '.join(sources)} exclude each other: give only one")
         if sources:
             return await self._without_data(request, path, sources[0], condition)
         match query.choice(request, "part", PARTS):
@@ -105,27 +105,27 @@ class Writing:
         if "Content-Range" in request.headers:
             raise BadRequest("Content-Range: a part of a file is written with ?part=data&off=OFFSET")
         body = Body(request, self._server, self._size_max)
-        place = _place(request)
-        known = await self._known(path)
-        if known is None or not known.is_directory:
-            check(condition, path, known)  # again at the commit; but now its sender is spared the body
+        position = _place(request)
+        existing = await self._known(path)
+        if existing is None or not existing.is_directory:
+            check(condition, path, existing)  # checked again at commit; failing early avoids the upload
         if body.is_form:
-            if place is not None:
-                raise BadRequest("a form writes whole files; send the bytes as they are")
-            into = request.rel_url.raw_path.endswith("/") or (known is not None and known.is_directory)
+            if position is not None:
+                raise BadRequest("a form can only write whole files; for a partial write, send a raw body")
+            into = request.rel_url.raw_path.endswith("/") or (existing is not None and existing.is_directory)
             return await self._form(body, path, query.mime_type(request), condition, into=into)
-        if known is not None and known.is_directory and known.path != paths.ROOT:
-            raise IsADirectory(f"{known.path} is a directory; name a file in it")
+        if existing is not None and existing.is_directory and existing.path != paths.ROOT:
+            raise IsADirectory(f"{existing.path} is a directory; name a file in it")
         attributes = {}
         type_ = query.mime_type(request)
-        if place is None:  # what is said of a part says nothing of the file
+        if position is None:  # the headers of a partial write do not describe the whole file
             type_ = type_ or _content_type(request)
             if encoding := request.headers.get("Content-Encoding", "").strip():
                 attributes["encoding"] = encoding
-        writer = self._fs.writer(path, type_, attributes, condition, place)
-        wanted = _digest(request, whole=place is None)
+        writer = self._fs.writer(path, type_, attributes, condition, position)
+        digest = _digest(request, whole=position is None)
         body.accept()
-        await _fill(writer, body.pieces(), wanted)
+        await _fill(writer, body.pieces(), digest)
         header = await self._fs.committed(writer)
         return _written(header, HTTPStatus.CREATED if header.version == 1 else HTTPStatus.OK)
 
@@ -138,9 +138,10 @@ class Writing:
     async def _form(
         self, body: Body, path: str, type_given: str, condition: Condition, *, into: bool
     ) -> web.StreamResponse:
-        """The files of a form: into a directory under their own names, or one under the name of the path.
+        """Store the files of a multipart form: with ``into``, in the directory ``path``; otherwise one file at
+        ``path``.
 
-        ``type_given``: of all files; empty: each has that which the form tells.
+        ``type_given`` is the MIME type for all files. If it is empty, each file has the type that the form declares.
         """
         body.accept()
         written: list[Header] = []
@@ -159,11 +160,11 @@ class Writing:
                     writer = None
             if writer is not None:
                 written.append(await self._fs.committed(writer))
-        except BaseException as error:  # also when the client is gone; raised again below
+        except BaseException as error:  # including a client disconnect; re-raised below
             if writer is not None:
                 writer.abort()
             if written and isinstance(error, GoStoreError):
-                error.definite = False  # the files before are stored
+                error.definite = False  # the earlier files are already stored
             raise
         if not written:
             raise BadRequest("the form has no file; choose one")
@@ -173,15 +174,17 @@ class Writing:
 
 
 def _changes(text: bytes) -> tuple[str, dict[str, Any]]:
-    """The type (empty: none is given) and the attributes that a header in JSON sets. Raises ``BadRequest``, and
-    ``RecursionError`` for one that is nested deeply."""
+    """Parse a JSON metadata update, and return the new MIME type (empty if none is given) and attributes.
+
+    Raises ``BadRequest``, or ``RecursionError`` for deeply nested JSON.
+    """
     try:
-        given = json.loads(text)
+        fields = json.loads(text)
     except ValueError as error:
         raise BadRequest(f"the body is not JSON: {error}") from None
-    if not isinstance(given, dict):
+    if not isinstance(fields, dict):
         raise BadRequest('the body is not a JSON object; expected one such as {"type": "text/plain"}')
-    changes = {name: value for name, value in given.items() if name not in _READ_ONLY}
+    changes = {name: value for name, value in fields.items() if name not in _READ_ONLY}
     type_ = changes.pop("type", "")
     if not isinstance(type_, str):
         raise BadRequest(f"type = {type_!r:.50}: expected a MIME type such as text/plain")
@@ -190,9 +193,9 @@ def _changes(text: bytes) -> tuple[str, dict[str, Any]]:
 
 
 def _digest(request: web.BaseRequest, *, whole: bool) -> str:
-    """The SHA-256 that the client gives for its body (RFC 9530); empty if it gives none. Raises ``BadRequest``.
+    """Return the SHA-256 that the client declares for the body (RFC 9530) in hex, or "" if it declares none.
 
-    ``whole``: the body is the whole file, of which ``Repr-Digest`` speaks.
+    ``Repr-Digest`` describes the whole file, so it is used only if ``whole`` is set. Raises ``BadRequest``.
     """
     for name in ("Content-Digest", *(["Repr-Digest"] if whole else [])):
         for entry in request.headers.get(name, "").split(","):
@@ -207,18 +210,18 @@ def _digest(request: web.BaseRequest, *, whole: bool) -> str:
 
 
 async def _fill(writer: Writer, pieces: AsyncGenerator[bytes, None], digest: str = "") -> None:
-    """Give a writer all its content; after an error nothing of it stays. ``digest``: see :func:`_digest`."""
-    found = hashlib.sha256()
+    """Stream ``pieces`` into ``writer`` and verify their SHA-256 ``digest``, if given. Abort the write on error."""
+    hasher = hashlib.sha256()
     try:
         async with contextlib.aclosing(pieces):
             await writer.ready()
             async for piece in pieces:
                 if digest:
-                    found.update(piece)
+                    hasher.update(piece)
                 await writer.append(piece)
                 del piece
                 await writer.ready()
-        if digest and found.hexdigest() != digest:
+        if digest and hasher.hexdigest() != digest:
             raise BadRequest("the body does not have the digest that was sent with it: send it again")
     except BaseException:
         writer.abort()
@@ -226,7 +229,7 @@ async def _fill(writer: Writer, pieces: AsyncGenerator[bytes, None], digest: str
 
 
 def _place(request: web.BaseRequest) -> WritePosition | None:
-    """Where the body goes: ``off=N`` or ``off=end``; ``cut=1`` drops what follows it. None: it is the whole file."""
+    """Parse the write position from ``off=N`` or ``off=end``, and ``cut=1``. Return None for a whole-file write."""
     cut = query.flag(request, "cut")
     if request.rel_url.query.get("off") == "end":
         return WritePosition(None, cut)
@@ -246,15 +249,15 @@ def _written(header: Header, status: HTTPStatus = HTTPStatus.OK) -> web.Response
 
 
 def _content_type(request: web.BaseRequest) -> str:
-    """The body's own type, unless it is what curl says of whatever it is given."""
+    """Return the request's ``Content-Type``, or "" for the form type that curl sends by default for any data."""
     text = request.headers.get("Content-Type", "")
     return "" if text.lower().startswith("application/x-www-form-urlencoded") else text
 
 
 def _base_name(name: str) -> str:
-    """Of a file as a browser names it, which may come with directories. Raises ``BadRequest``."""
+    """Return the base name of a file uploaded in a form, without directories. Raises ``BadRequest`` if it has none."""
     base = name.replace("\\", "/").rpartition("/")[2]
-    for code, character in (("%22", '"'), ("%0A", "\n"), ("%0D", "\r")):  # what forms escape, and nothing else
+    for code, character in (("%22", '"'), ("%0A", "\n"), ("%0D", "\r")):  # the only escapes that forms use
         base = base.replace(code, character)
     if base in {"", ".", ".."}:
         raise BadRequest(f"the form has a file without a name: {name!r:.50}")
