@@ -1,4 +1,4 @@
-"""The control channel of a node."""
+"""The ``admin`` service, through which testbeds and operators inspect and control a node."""
 
 from gostore.services.admin.service import AdminService
 

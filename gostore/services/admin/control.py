@@ -1,4 +1,4 @@
-"""What a testbed asks of every node, whatever runs on it: its events, the faults of its links, its end."""
+"""The control operations that a testbed needs on every kind of node: event subscriptions, link faults and shutdown."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ from gostore.env import Env
 from gostore.services.admin.feed import Feed
 
 FEEDS_MAX: Final = 16
-"""Subscriptions of one node; the oldest ends when one more comes."""
+"""Maximum number of event subscriptions per node. One more subscription evicts the oldest."""
 
 STOP_DELAY_S: Final = 0.05
-"""Between the answer to ``stop`` and the stop, so that the answer leaves."""
+"""Seconds between replying to a ``stop`` request and stopping the node, so that the reply is sent first."""
 
 
 class ControlService:
-    """Part of a service ``admin``. ``stop`` is called to end the node."""
+    """The base of every ``admin`` service: event subscriptions, link fault injection and shutdown.
+
+    The callback ``stop`` shuts the node down.
+    """
 
     def __init__(self, env: Env, endpoint: Endpoint, stop: Callable[[], None]) -> None:
         self._env = env
@@ -33,9 +36,10 @@ class ControlService:
     async def subscribe(
         self, call: Call, subscription: str, categories: list[Any], message_rate: float
     ) -> dict[str, Any]:
-        """Send events to the caller's service ``journal`` from now on; a known ``subscription`` is replaced.
+        """Start streaming this node's events to the caller's ``journal`` service.
 
-        ``message_rate``: message events a second; 0 none, below 0 all. Raises ``BadRequest`` for unknown categories.
+        An existing ``subscription`` of the same name is replaced. ``message_rate`` limits message events per second: 0
+        sends none, and a negative value sends all. Raises ``BadRequest`` for unknown categories.
         """
         key = (call.source, subscription)
         self._end_feed(key)
@@ -53,13 +57,13 @@ class ControlService:
         self._end_feed((call.source, subscription))
 
     async def delivered(self, timeout_s: float) -> None:
-        """Return when every journal has acknowledged all events so far, or after ``timeout_s``."""
+        """Wait until every subscriber has acknowledged all events so far, but at most ``timeout_s`` seconds."""
         try:
             async with asyncio.timeout(timeout_s):
                 for feed, _ in list(self._feeds.values()):
                     await feed.empty.wait()
         except TimeoutError:
-            return  # a journal that does not answer must not keep a node from stopping
+            return  # an unresponsive subscriber must not prevent the node from stopping
 
     def _end_feed(self, key: tuple[str, str]) -> None:
         if key in self._feeds:
@@ -72,7 +76,10 @@ class ControlService:
         self, call: Call, peer: str, direction: str, drop: float, delay_s: float, jitter_s: float, duplicate: float,
         reorder: float, others: dict[str, Any] | None = None,
     ) -> None:  # fmt: skip
-        """Faults between this node and a peer, in the transport: see ``LinkFault.to_wire``. Raises ``BadRequest``."""
+        """Inject faults (loss, delay, duplication, reordering) into the transport link between this node and ``peer``.
+
+        See ``LinkFault.to_wire`` for the arguments. Raises ``BadRequest``.
+        """
         fault = LinkFault.from_wire(drop, delay_s, jitter_s, duplicate, reorder, others=others)
         self._endpoint.links.set(peer, fault, direction)
         arguments = {"node": self._env.name, "peer": peer, "direction": direction, "drop": drop, "delay_s": delay_s}
@@ -85,13 +92,13 @@ class ControlService:
 
     @remote
     async def links(self, call: Call) -> list[Any]:
-        """The link faults in force, one entry a direction."""
+        """Return the active link faults, with one entry per peer and direction."""
         links = self._endpoint.links
         return [*_link_faults("out", links.outgoing), *_link_faults("in", links.incoming)]
 
     @remote
     async def stop(self, call: Call) -> None:
-        """End this node, in order."""
+        """Shut this node down gracefully, shortly after replying."""
         asyncio.get_running_loop().call_later(STOP_DELAY_S, self._stop)
 
 

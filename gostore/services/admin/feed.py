@@ -1,8 +1,9 @@
-"""Sends a node's events to a journal elsewhere: in batches, acknowledged, bounded, with every gap visible.
+"""Stream a node's events to a remote journal in acknowledged batches, with a bounded buffer and detectable gaps.
 
-A batch says ``after`` and ``upto``: all events of the wanted categories with ``after < number <= upto`` are in it, but
-for ``sampled`` message events that the rate limit left out. What a full buffer dropped shows as a batch whose ``after``
-is beyond the last ``upto``: the journal sees the gap, and a check answers "unknown" instead of "fine".
+Each batch carries the sequence numbers ``after`` and ``upto``. It contains all events of the subscribed categories with
+``after < number <= upto``, except for ``sampled`` message events that the rate limit dropped. If the buffer overflows,
+the next batch's ``after`` is greater than the previous ``upto``. The journal then detects the gap, and a check reports
+"unknown" instead of passing.
 """
 
 from __future__ import annotations
@@ -21,25 +22,38 @@ from gostore.env import Env
 
 BATCH_EVENTS_MAX: Final = 256
 BUFFER_EVENTS_MAX: Final = 8_192
-"""Events that wait for a slow journal. More: rides out longer stalls; each takes about half a kilobyte."""
+"""Maximum number of events buffered for a slow journal. A higher value survives longer stalls, at 0.5 KB per event."""
 
 BATCH_INTERVAL_S: Final = 0.05
-"""How long events gather. Longer: fewer messages; shorter: a livelier picture (20 a second is what the eye follows)."""
+"""Seconds for which events accumulate between two batches.
+
+A longer interval sends fewer messages; a shorter one makes the live view smoother (the eye follows about 20 updates per
+second).
+"""
 
 MESSAGES_PATIENCE: Final = 16
-"""Intervals that events gather while they are messages only, which never stop: each batch costs a call."""
+"""Number of batch intervals to wait before sending a batch that contains only message events.
+
+Message events occur continuously, and each batch costs an RPC.
+"""
 
 SILENCE_S_MAX: Final = 300.0
-"""A journal that acknowledged nothing for this long is gone. Its program may have been stopped for a while."""
+"""Seconds without an acknowledgement after which a subscription is dropped.
+
+The limit is generous because the subscriber's process may just be suspended for a while.
+"""
 
 PAUSE_S_MAX: Final = 5.0
-"""Between two attempts to reach a silent journal; the pause doubles up to this."""
+"""Upper limit, in seconds, of the exponential backoff between attempts to reach an unresponsive journal."""
 
 DELIVERY_TIMEOUT_S: Final = 2.0
 
 
 class Feed:
-    """One subscription of one journal. ``message_rate``: message events a second; 0 none, below 0 all."""
+    """One event subscription: buffers a node's events and delivers them in batches to a remote journal.
+
+    ``message_rate`` limits message events per second: 0 sends none, and a negative value sends all.
+    """
 
     def __init__(
         self,
@@ -65,7 +79,7 @@ class Feed:
         self._urgent = asyncio.Event()
         self._reader = ""
         self.empty = asyncio.Event()
-        """The journal has acknowledged everything."""
+        """An event that is set while the journal has acknowledged all buffered events."""
         self.empty.set()
         if message_rate == 0:
             categories = [category for category in categories if category != "message"]
@@ -85,7 +99,7 @@ class Feed:
         else:
             self._urgent.set()
         if len(self._buffer) == BUFFER_EVENTS_MAX:
-            # The oldest goes, and `after` moves past it: a gap that the journal sees.
+            # Drop the oldest event and move `after` past it, so that the journal detects the gap.
             self._after = self._buffer.popleft().seq
         self._buffer.append(event)
         self._some.set()
@@ -94,14 +108,17 @@ class Feed:
         self.empty.clear()
 
     def _own(self, event: Event) -> bool:
-        """Whether the message is a delivery of this journal, or its answer: told as well, they would never end."""
+        """Return whether a message event was caused by a delivery to the journal or by its reply.
+
+        Reporting such events would create an endless feedback loop.
+        """
         if event.data.get("service") == "journal":
             self._reader = event.data.get("to", self._reader)
             return True
         return event.kind == "recv" and event.data.get("frame") == "response" and event.data["from"] == self._reader
 
     def _allowed(self) -> bool:
-        """A token bucket that holds one tenth of a second's worth."""
+        """Return whether the rate limit admits one more message event, using a token bucket with a burst of 0.1 s."""
         if self._rate < 0:
             return True
         now = asyncio.get_running_loop().time()
@@ -113,13 +130,13 @@ class Feed:
         return True
 
     async def run(self) -> None:
-        """Deliver until the journal has been silent for too long."""
+        """Deliver batches of events until the journal has been unresponsive for ``SILENCE_S_MAX`` seconds."""
         loop = asyncio.get_running_loop()
         heard_s, pause_s = loop.time(), BATCH_INTERVAL_S
         while loop.time() - heard_s < SILENCE_S_MAX:
             if not self._some.is_set():
                 await self._some.wait()
-                heard_s = loop.time()  # a journal that was sent nothing was not silent
+                heard_s = loop.time()  # idle time does not count as unresponsive
             if not self._urgent.is_set():
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(MESSAGES_PATIENCE * BATCH_INTERVAL_S):
@@ -150,7 +167,7 @@ class Feed:
         return True
 
     def _settle(self, upto: int) -> None:
-        """Forget what was delivered. Events that came meanwhile, or a gap made meanwhile, stay as they are."""
+        """Remove the acknowledged events up to ``upto`` from the buffer. Newer events and gaps are preserved."""
         while self._buffer and self._buffer[0].seq <= upto:
             self._buffer.popleft()
         self._after = max(self._after, upto)

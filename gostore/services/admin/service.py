@@ -1,4 +1,7 @@
-"""The control channel of a node: status, statistics, events, link faults, policies. Answered by the node alone."""
+"""The ``admin`` service of a store node: status, statistics, events, link faults and policies.
+
+The node that receives a request serves it itself.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +21,13 @@ from gostore.services.admin.control import ControlService
 
 ARCS_MAX: Final = 4_096
 GROUPS_MAX: Final = 256
-"""Groups that one answer describes."""
+"""Number of groups in one ``groups`` reply beyond which no further shards are listed."""
 
 Status = dict[str, Any]
 
 
 class Membership(Protocol):
-    """What is needed of cls."""
+    """The interface of the membership service (``cls``) that the admin service uses."""
 
     @property
     def view(self) -> View: ...
@@ -36,40 +39,49 @@ class Membership(Protocol):
 
 
 class Part(Protocol):
-    """What is needed of db and fs. ``status`` has a list ``unsettled`` of reasons, and figures of its own."""
+    """The interface of the ``db`` and ``fs`` services that the admin service uses.
+
+    ``status`` returns the service's own metrics and ``unsettled``, a list of reasons why it is not yet stable.
+    """
 
     def status(self) -> Status: ...
     def statistics(self) -> dict[str, Any]: ...
 
 
 class Database(Part, Protocol):
-    """``counters``: of its statistics those that cost nothing, ``commits`` and ``conflicts`` among them."""
+    """The interface of the ``db`` service that the admin service uses.
+
+    ``counters`` returns only the statistics that are cheap to read, including ``commits`` and ``conflicts``.
+    """
 
     def counters(self) -> dict[str, int]: ...
     def own_shards(self) -> list[dict[str, Any]]: ...
 
 
 class Locator(Protocol):
-    """What is needed of fs to show a file's replicas."""
+    """The interface of the ``fs`` service that reports where a file's replicas are stored."""
 
     async def locate(self, path: str) -> dict[str, Any]: ...
 
 
 class Consensus(Protocol):
-    """What is needed of the driver of the consensus groups."""
+    """The interface of the consensus driver that describes this node's Raft groups."""
 
     def described(self) -> list[dict[str, Any]]: ...
 
 
 class Figures(Protocol):
-    """What is needed of any other part of a node whose figures are shown."""
+    """The interface of any other node component whose statistics the admin service reports."""
 
     def statistics(self) -> dict[str, Any]: ...
 
 
 @service("admin")
 class AdminService(ControlService):
-    """The control channel. ``figures``: further parts for :meth:`statistics`, by name. ``stop`` ends the node."""
+    """The ``admin`` service of a store node, which reports its status and statistics and accepts control requests.
+
+    ``figures`` maps names to further components for :meth:`statistics`. The callback ``stop`` shuts the node down.
+    """
 
     def __init__(
         self,
@@ -104,7 +116,10 @@ class AdminService(ControlService):
 
     @remote
     async def ping(self, call: Call) -> dict[str, Any]:
-        """``cut_off``: most members do not answer this node, so another one can do more."""
+        """Return this node's name, incarnation and epoch, and whether it appears to be partitioned.
+
+        ``cut_off`` is true if this node suspects most members, so a client is better served by another node.
+        """
         return {
             "name": self._env.name,
             "incarnation": self._endpoint.incarnation,
@@ -114,7 +129,10 @@ class AdminService(ControlService):
 
     @remote
     async def status(self, call: Call) -> Status:
-        """Cheap (no call to others); the names are those of the cluster snapshot that the views read."""
+        """Return this node's status report, without calling other nodes.
+
+        The keys are those of the cluster snapshot that the visualizations read.
+        """
         view, db, fs = self._view, self._db.status(), self._fs.status()
         me = view.members.get(self._env.name)
         return {
@@ -165,8 +183,8 @@ class AdminService(ControlService):
         def total(prefix: str) -> int:
             return sum(count for what, count in comm.items() if what.startswith(prefix))
 
-        figures = {
-            # Without this service: a view that asks once a second is no load of the cluster.
+        counters = {
+            # Exclude admin requests: a live view that polls once per second should not count as load.
             "calls": total("requests_") - comm.get("requests_admin", 0),
             "sent": comm.get("sent_frames", 0),
             "received": comm.get("received_frames", 0),
@@ -178,16 +196,16 @@ class AdminService(ControlService):
             "conflicts": db["conflicts"],
         }
         if (wal := self._figures.get("wal")) is not None:
-            figures["wal_syncs"] = wal.statistics().get("syncs", 0)
-        return figures
+            counters["wal_syncs"] = wal.statistics().get("syncs", 0)
+        return counters
 
     def alarms(self) -> dict[str, tuple[str, float, str]]:
-        """Metrics on which an operator sets alarms: name -> (type, value, description)."""
+        """Return the metrics that an operator should alert on, as name -> (type, value, description)."""
         view, fs, db = self._view, self._fs.status(), self._db.counters()
         states = [member.state for member in view.members.values()]
         free, memory = fs["disk"]["free_bytes"], self._env.memory_bytes()
-        found: dict[str, tuple[str, float, str]] = {
-            "members_online": ("gauge", len(view.online), "Members that are online, as this node knows."),
+        metrics: dict[str, tuple[str, float, str]] = {
+            "members_online": ("gauge", len(view.online), "Members that are online, according to this node."),
             "members_offline": ("gauge", states.count(NodeState.OFFLINE), "Members that are offline."),
             "shards_without_leader": ("gauge", db["leaderless"], "Shards held here whose leader is unknown here."),
             "copies_missing": ("gauge", fs["repair"]["missing"], "Copies of chunks that this node has to make."),
@@ -197,24 +215,24 @@ class AdminService(ControlService):
                 "Damaged copies of chunks found here: the disk may be failing.",
             ),
             "chunks_lost": ("gauge", fs["repair"]["lost"], "Chunks damaged here of which no node has an intact copy."),
-            "disk_refuses_files": ("gauge", bool(fs["disk"]["refuses"]), "1 when the disk takes no more files."),
+            "disk_refuses_files": ("gauge", bool(fs["disk"]["refuses"]), "1 when the disk is too full for new files."),
             "memory_refuses_objects": (
                 "gauge",
                 self._db.status()["short_of_memory"],
-                "1 when the memory takes no more objects.",
+                "1 when memory is too low for new objects.",
             ),
             "commits_total": ("counter", db["commits"], "Transactions committed by leaders on this node."),
             "conflicts_total": ("counter", db["conflicts"], "Transactions refused because of a conflict."),
         }
         if free is not None:
-            found["disk_free_bytes"] = ("gauge", free, "Free bytes of the disk with the data directory.")
+            metrics["disk_free_bytes"] = ("gauge", free, "Free bytes of the disk with the data directory.")
         if memory is not None:
-            found["memory_bytes"] = ("gauge", memory, "Resident memory of the process.")
-        return found
+            metrics["memory_bytes"] = ("gauge", memory, "Resident memory of the process.")
+        return metrics
 
     @remote
     async def statistics(self, call: Call) -> dict[str, Any]:
-        """Cumulative figures by part."""
+        """Return the cumulative statistics of each component of the node, by component name."""
         return {
             "comm": self._endpoint.statistics(),
             "cls": self._membership.statistics(),
@@ -226,14 +244,19 @@ class AdminService(ControlService):
 
     @remote
     async def groups(self, call: Call) -> dict[str, Any]:
-        """What this node knows of the groups it is in: ``replication`` (the shards' policy) and ``groups``.
+        """Describe the replication groups that this node belongs to.
 
-        Each has ``name``, ``kind`` (``raft``, or the policy), ``role``, ``term``, ``leader``, ``quiet``, ``last``,
-        ``committed``, ``applied``, ``snapshot`` (index of the latest), ``installed`` (how many came from a leader),
-        ``size_bytes`` (of one, about), ``voters``, ``learners``, ``outgoing``, and at the leader ``followers``: name ->
-        ``state`` (probe, replicate, snapshot), ``match``, and ``sent_bytes`` of a snapshot on its way. ``vote``: the
-        candidate it voted for in this term; ``timer``: seconds until it asks for votes, and the time-out. A policy that
-        is no consensus group gives what the status of its shards has.
+        The reply has the keys ``replication`` (the shards' policy) and ``groups``. Each group has:
+
+        - ``name``, ``kind`` (``raft`` or the policy's name), ``role``, ``term``, ``leader`` and ``quiet``;
+        - the log indices ``last``, ``committed``, ``applied`` and ``snapshot`` (the latest snapshot);
+        - ``installed`` (snapshots received from a leader) and ``size_bytes`` (approximate size of a snapshot);
+        - ``voters``, ``learners`` and ``outgoing``;
+        - ``vote`` (this node's vote in this term) and ``timer`` (seconds until it requests votes, and the timeout);
+        - on the leader, ``followers``: name -> ``state`` (probe, replicate or snapshot), ``match``, and ``sent_bytes``
+          of a snapshot in flight.
+
+        For a policy that does not use consensus, the fields are derived from the status of its shards.
         """
         policy = self._config.policies.get("replication")
         replication = PolicySource.from_wire(policy).name if policy else self._config.db.replication
@@ -247,23 +270,29 @@ class AdminService(ControlService):
 
     @remote
     async def arcs(self, call: Call, limit: int = ARCS_MAX) -> list[Any]:
-        """The ring: [start, end, owners] with tokens as 16 hexadecimal digits; equal neighbours merged."""
+        """Return the arcs of the hash ring as ``[start, end, owners]``, merging adjacent arcs with the same owners.
+
+        Ring tokens are given as 16 hexadecimal digits.
+        """
         return merged_arcs(arcs_of(self._view.ring()), min(limit, ARCS_MAX))
 
     @remote
     async def locate(self, call: Call, key: str) -> dict[str, Any]:
-        """Where a key lies on the ring, and its preference list."""
+        """Return a key's token on the hash ring and its preference list."""
         raw = key.encode()
         return {"key": key, "token": f"{token_of(raw):016x}", "owners": list(self._view.resolve(raw).owners)}
 
     @remote
     async def locate_file(self, call: Call, path: str) -> dict[str, Any]:
-        """Where a file's entry and its chunks lie, and who holds them now."""
+        """Return where a file's directory entry and chunks belong, and which nodes currently hold them."""
         return await self._locator.locate(path)
 
     @remote
     async def install(self, call: Call, slot: str, policy: dict[str, Any] | None) -> dict[str, int]:
-        """Put a policy into a slot on every node; None brings the default back. Raises ``PolicyError``."""
+        """Install a policy in a slot on every node, or restore the default if ``policy`` is None.
+
+        Raises ``PolicyError``.
+        """
         if slot != "placement":
             raise NotFound(f"slot {slot!r} cannot be changed while the cluster runs; `placement` can")
         try:
@@ -277,7 +306,7 @@ _ROLES: Final = {"primary": "leader", "recovering": "candidate"}
 
 
 def _as_group(shard: dict[str, Any]) -> dict[str, Any]:
-    """The status of a shard in the words of a consensus group."""
+    """Convert the status of a shard that does not use Raft to the fields that describe a Raft group."""
     return {
         "role": _ROLES.get(shard["role"], "follower"),
         "term": shard["generation"],
@@ -304,7 +333,10 @@ def _describe(member: Member) -> dict[str, Any]:
 
 
 def merged_arcs(arcs: list[Arc], limit: int) -> list[Any]:
-    """Arcs with equal owners joined; when there are still more than ``limit``, those with an equal first owner."""
+    """Merge adjacent ring arcs that have the same owners, and return them as ``[start, end, owners]``.
+
+    If more than ``limit`` remain, arcs are merged by their first owner instead, and at most ``limit`` are returned.
+    """
     merged = _merge(arcs, lambda arc: arc.owners)
     if len(merged) > limit:
         merged = _merge(arcs, lambda arc: arc.owners[:1])[:limit]
