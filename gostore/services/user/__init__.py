@@ -1,1 +1,1 @@
-"""Services of the user's own, on every node of a full cluster. See ``docs/protocols.md``, "Services"."""
+"""User-defined services, which run on every node of a full cluster. See "Services" in ``docs/protocols.md``."""

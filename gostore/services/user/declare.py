@@ -1,4 +1,4 @@
-"""Declares services: ``@gs.service("counter")`` for a class, ``@gs.remote`` for the functions that others may call."""
+"""Decorators that declare a user-defined service: ``@gs.service("name")`` for its class, ``@gs.remote`` for RPCs."""
 
 from __future__ import annotations
 
@@ -13,14 +13,17 @@ C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., Any])
 
 SLOT: Final = "service"
-"""Services travel as classes in slots do; in a node's configuration theirs is called ``service:NAME``."""
+"""Name of the policy slot through which service classes are sent to nodes.
+
+In a node's configuration, each service has the key ``service:NAME``.
+"""
 
 _NAME: Final = "__gostore_user_service__"
 _REMOTE: Final = "__gostore_user_remote__"
 
 
 def service(name: str) -> Callable[[C], C]:
-    """Class decorator: make the class a service that can run on every node of a cluster.
+    """Return a class decorator that declares a service, which can run on every node of a cluster.
 
         @gs.service("counter")
         class Counter:
@@ -35,7 +38,7 @@ def service(name: str) -> Callable[[C], C]:
         cluster = await gs.launch(5, services=[Counter])
         await cluster.call("n1", "counter", "add", 3)
 
-    ``node`` gives access to the files, the objects and the other nodes. ``name``: name of the service in calls. Raises
+    ``node`` gives access to files, objects and the other nodes. Callers address the service by ``name``. Raises
     ``TypeError`` for an invalid name.
     """
     if not isinstance(name, str) or not name.isascii() or not name.isidentifier():
@@ -49,18 +52,18 @@ def service(name: str) -> Callable[[C], C]:
 
 
 def remote(function: F) -> F:
-    """Decorator: allow nodes and clients to call this function of a service.
+    """Mark a method of a service as callable by other nodes and by clients. Use it as a decorator.
 
-    Raises ``TypeError`` unless ``async def``.
+    Raises ``TypeError`` if the method is not ``async def``.
     """
     if not inspect.iscoroutinefunction(function):
-        raise TypeError(f"{getattr(function, '__name__', function)!s}: a remote function is `async def`")
+        raise TypeError(f"{getattr(function, '__name__', function)!s}: a remote function must be `async def`")
     setattr(function, _REMOTE, True)
     return function
 
 
 def name_of(cls: Any) -> str:
-    """The name of a service class. Raises :class:`PolicyError` if the class is not a service."""
+    """Return the service name declared for a class. Raises :class:`PolicyError` if the class is not a service."""
     name = getattr(cls, _NAME, None)
     if not isinstance(cls, type) or name is None:
         raise PolicyError(f'{cls!r:.100} is not a service: write @gs.service("name") above the class')
@@ -68,23 +71,24 @@ def name_of(cls: Any) -> str:
 
 
 def functions_of(cls: type) -> dict[str, Callable[..., Any]]:
-    """The remote functions of a service by name, sorted."""
+    """Return the ``@gs.remote`` methods of a service class as a dictionary, sorted by name."""
     return {name: getattr(cls, name) for name in sorted(dir(cls)) if getattr(getattr(cls, name), _REMOTE, False)}
 
 
 def as_policies(services: Any) -> tuple[dict[str, type], list[str]]:
-    """Split the argument ``services=``: classes by their slots, and names of importable classes.
+    """Split the ``services=`` argument into a dictionary of classes by slot name and a list of ``module:Class``
+    strings.
 
-    Raises :class:`ConfigError` and :class:`PolicyError`.
+    Raises :class:`ConfigError` or :class:`PolicyError`.
     """
     if services is None:
         return {}, []
     if isinstance(services, str | type) or not isinstance(services, Iterable):
         raise ConfigError(f"services = {services!r:.100}: expected a list of classes, e.g. [Counter]")
-    given = list(services)
-    names = [text for text in given if isinstance(text, str)]
+    entries = list(services)
+    names = [text for text in entries if isinstance(text, str)]
     classes: dict[str, type] = {}
-    for cls in given:
+    for cls in entries:
         if not isinstance(cls, str):
             slot = f"{SLOT}:{name_of(cls)}"
             if slot in classes:
@@ -104,4 +108,4 @@ def _check(cls: type) -> None:
                 raise PolicyError(f"{cls.__name__}.{name}: {parameter} cannot be sent; use plain parameters")
 
 
-declare_slot(Slot(SLOT, object, (), _check, "a service of the user's own"))
+declare_slot(Slot(SLOT, object, (), _check, "a user-defined service"))

@@ -1,4 +1,4 @@
-"""What a service of the user's own knows of its node: the members, the database, the files, and its own value."""
+"""The API that a user-defined service gets from its node: membership, RPC, database, files and a saved value."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from gostore.protocol.values import pack, unpack
 T = TypeVar("T")
 
 OWNER_TIMEOUT_S: Final = 30.0
-"""Of :meth:`ServiceNode.call_owner`: long enough to notice that a node is down, and to ask the next."""
+"""Default timeout of :meth:`ServiceNode.call_owner`: long enough to detect a failed node and try the next owner."""
 
 
 class Membership(Protocol):
-    """What is needed of cls."""
+    """The interface of the membership service (``cls``) that user-defined services use."""
 
     @property
     def view(self) -> View: ...
@@ -33,18 +33,18 @@ class Membership(Protocol):
 
 
 class Here:
-    """The runner of handles inside of a node: its own loop."""
+    """Runs the coroutines of ``db`` and ``fs`` handles on the node's own event loop, and rejects blocking calls."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         return await coroutine
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         coroutine.close()
-        raise BadRequest("a _sync call would stop the whole node; await the coroutine instead")
+        raise BadRequest("a _sync call would block the whole node; await the coroutine instead")
 
 
 class OwnConnection(Connection):
-    """The way of a client's handles into the cluster, from within one of its nodes, which is asked first."""
+    """A client connection for code inside a node: it uses the node's endpoint and tries the local node first."""
 
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
         super().__init__(env, cluster=config.cluster, secret=config.secret, endpoint=endpoint, direct=False)
@@ -58,7 +58,10 @@ class OwnConnection(Connection):
 
 
 class ServiceNode:
-    """One node, as one service sees it. ``db`` and ``fs`` are the handles that notebooks have."""
+    """The ``node`` object passed to a user-defined service: its access to the cluster and to local storage.
+
+    ``db`` and ``fs`` are the same kinds of handles that notebooks use.
+    """
 
     def __init__(self, env: Env, connection: OwnConnection, membership: Membership, service: str) -> None:
         self.name = env.name
@@ -79,16 +82,16 @@ class ServiceNode:
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The names of all nodes that are online, this one included; sorted."""
+        """The sorted names of all online nodes, including this one."""
         return self._membership.view.online
 
     def owners(self, key: str) -> tuple[str, ...]:
-        """Who is responsible for a key: its owner first, then those that take its place."""
+        """Return the preference list of a key: its owner first, then the nodes that take over if the owner fails."""
         return tuple(self._membership.view.resolve(key.encode()).owners)
 
     @property
     def caller(self) -> str:
-        """Who called the function that is running; empty outside of one."""
+        """The name of the caller of the current remote function, or an empty string outside a remote function."""
         call = current_call.get()
         return "" if call is None else call.source
 
@@ -98,16 +101,16 @@ class ServiceNode:
         return reply.value
 
     async def call_owner(self, key: str, function: str, *args: Any, timeout_s: float = OWNER_TIMEOUT_S) -> Any:
-        """Call a remote function of this service where a key belongs, and return its value.
+        """Call a remote function of this service on the owner of ``key``, and return its value.
 
-        When the owner goes down meanwhile, the next one is asked: the function may then have run twice. Raises what it
-        raises, and :class:`Unavailable` when there is no node left to ask.
+        If the owner goes offline during the call, the next owner is tried, so the function may run twice. Raises the
+        function's own errors, and :class:`Unavailable` if no owner is left to try.
         """
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
-        asked: dict[str, None] = {}
-        while owner := next((name for name in self.owners(key) if name in self.members and name not in asked), ""):
-            asked[owner] = None
+        tried: dict[str, None] = {}
+        while owner := next((name for name in self.owners(key) if name in self.members and name not in tried), ""):
+            tried[owner] = None
             left_s = max(deadline_s - loop.time(), 0.001)
             call = asyncio.ensure_future(self.call(owner, function, *args, timeout_s=left_s))
             down = asyncio.ensure_future(self._wait_offline(owner, left_s))
@@ -126,23 +129,27 @@ class ServiceNode:
                 await asyncio.wait([call, down])
                 for task in (call, down):
                     if not task.cancelled():
-                        task.exception()  # it has been seen, or does not matter any more
+                        task.exception()  # mark the exception as retrieved: it was handled or no longer matters
         raise Unavailable(f"no owner of {key!r} answers")
 
     async def _wait_offline(self, member: str, timeout_s: float) -> None:
         await self._membership.wait_view(lambda view: member not in view.online, timeout_s)
 
     def cast(self, to: str, function: str, *args: Any) -> None:
-        """Call a remote function of this service on a member without waiting; it may be lost without a notice."""
+        """Call a remote function of this service on a member without waiting. The call may be lost silently."""
         self._endpoint.cast(to, self._service, function, *args)
 
     def redirect(self, to: str) -> None:
-        """Let another member answer the call that is running; its answer goes straight to the caller."""
+        """Forward the current call to the member ``to``, which replies directly to the caller.
+
+        This raises an exception that ends the remote function. If ``to`` is this node, it returns and the function
+        continues.
+        """
         if to != self.name:
             raise Redirect(to)
 
     def redirect_to_owner(self, key: str) -> None:
-        """Let the owner of a key answer the call that is running; the owner itself goes on."""
+        """Forward the current call to the owner of ``key``. On the owner itself, this returns normally."""
         owners = self.owners(key)
         if owners and owners[0] != self.name:
             raise Redirect(owners[0])
@@ -151,15 +158,15 @@ class ServiceNode:
         """Run a coroutine in the background until it ends or the node stops."""
         self._env.tasks.start(coroutine, name=f"{self._service} in the background")
 
-    # what this node keeps
+    # persistent local state
 
     @property
     def saved(self) -> Any:
-        """A copy of the value that this service saved last on this node; None when there is none."""
+        """A copy of the value that this service last saved on this node, or None if it has saved nothing."""
         return None if self._saved is None else unpack(self._saved)
 
     async def save(self, value: Any) -> None:
-        """Keep a value on this node's own disk, in place of the one before. Returns when it is there."""
+        """Store a value on this node's disk, replacing the previous one, and wait until it is durable."""
         data = pack(value)
         async with self._saving:
             try:

@@ -1,4 +1,4 @@
-"""Runs the services of the user's own beside ``fs`` and ``db``."""
+"""Load and run user-defined services on a node, next to ``fs`` and ``db``."""
 
 from __future__ import annotations
 
@@ -23,11 +23,14 @@ if TYPE_CHECKING:
     from gostore.services.user.node import Membership, ServiceNode
 
 _SENDABLE: Final[dict[Any, Any]] = {kind.__name__: kind for kind in (int, float, str, bytes, bool, list, dict)}
-"""Types of parameters that are checked; all others take any value."""
+"""Annotation types, by name, that are checked on a remote function's arguments. Other parameters accept any value."""
 
 
 class UserServices:
-    """All of one node. ``parts``: objects to register with its endpoint."""
+    """Creates, starts and stops all user-defined services of one node.
+
+    ``parts`` lists the RPC service objects to register with the node's endpoint.
+    """
 
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
         self._env = env
@@ -38,7 +41,7 @@ class UserServices:
         classes += [(class_named(text), None) for text in config.services]
         if not classes:
             return
-        # Only now: most nodes have no such services, and need no client's handles.
+        # Import lazily: most nodes have no user-defined services and do not need the client handles.
         from gostore.services.user.node import OwnConnection, ServiceNode
 
         connection = OwnConnection(env, endpoint, config, membership)
@@ -51,14 +54,14 @@ class UserServices:
             self.parts.append(_callable(name, app, source))
 
     async def start(self) -> None:
-        """The node answers calls. What a service begins with (``on_start``) runs in the background."""
+        """Run each service's ``on_start`` hook in the background. Call this once the node is serving requests."""
         for name, app in self._running.items():
             begin = getattr(app, "on_start", None)
             if begin is not None:
                 self._env.tasks.start(begin(), name=f"start of {name}")
 
     async def stop(self) -> None:
-        """Let each end in order (``on_stop``)."""
+        """Run each service's ``on_stop`` hook in turn, so that it can shut down gracefully."""
         for app in self._running.values():
             end = getattr(app, "on_stop", None)
             if end is not None:
@@ -79,23 +82,29 @@ def _from_source(wire: dict[str, Any], env: Env) -> tuple[type, PolicySource]:
 
 
 def class_named(text: str) -> type:
-    """The class ``module:Name``, also of a module in the working directory. Raises :class:`ConfigError`."""
+    """Import and return the service class named by ``module:Name``, also searching the working directory.
+
+    Raises :class:`ConfigError` if the class cannot be imported.
+    """
     module, colon, name = text.partition(":")
     if not colon or not module or not name:
         raise ConfigError(f"services = {text!r}: expected MODULE:CLASS, such as counter:Counter")
     if os.getcwd() not in sys.path:
         sys.path.append(os.getcwd())
     try:
-        found = getattr(importlib.import_module(module), name)
+        imported = getattr(importlib.import_module(module), name)
     except (ImportError, AttributeError) as error:
         raise ConfigError(f"services = {text!r}: {error}") from None
-    name_of(found)
-    cls: type = found
+    name_of(imported)
+    cls: type = imported
     return cls
 
 
 def _callable(name: str, app: Any, source: PolicySource | None) -> object:
-    """The service as comm wants it: functions that take a call first, and parameters whose types are checked."""
+    """Wrap a user's service object for :mod:`gostore.comm`.
+
+    The wrapper's methods take a ``Call`` as their first argument, and the types of their parameters are checked.
+    """
     members = {key: _remote(key, getattr(app, key), source) for key in functions_of(type(app))}
     return service(name)(type(f"User{type(app).__name__}", (), members))()
 
@@ -112,7 +121,7 @@ def _remote(name: str, function: Callable[..., Any], source: PolicySource | None
 
     run.__name__ = name
     parameters = list(inspect.signature(function).parameters.values())
-    # Annotations are texts where a module asks for that, as every class that travels does.
+    # Annotations are strings if the module postpones their evaluation, as all classes that are sent to nodes do.
     kinds = {p.name: _SENDABLE.get(getattr(p.annotation, "__name__", p.annotation), Any) for p in parameters}
     run.__annotations__ = dict(kinds)
     first = [inspect.Parameter(key, inspect.Parameter.POSITIONAL_OR_KEYWORD) for key in ("self", "call")]
