@@ -1,6 +1,12 @@
-"""Parameter sweeps: a function of a seed and settings becomes a table with a row for each combination.
+"""Parameter sweeps: run a function for every combination of settings and seeds, and collect the results in a table.
 
-``run.py`` plans a sweep and gathers its rows; ``identity.py`` says when two rows are the same one; ``records.py`` keeps
-them in a file; ``workers.py`` runs them in processes (``worker.py``) and ``elsewhere.py`` on the machines of a dask
-cluster; ``plot.py`` draws the table. Nothing is imported here: a worker needs one of these modules only.
+- :mod:`gostore.experiments.sweeps.run` plans a sweep and gathers its rows.
+- :mod:`gostore.experiments.sweeps.sources` fingerprints the code that produces a row.
+- :mod:`gostore.experiments.sweeps.records` stores finished rows in a file.
+- :mod:`gostore.experiments.sweeps.compute` computes rows in worker processes.
+- :mod:`gostore.experiments.sweeps.elsewhere` distributes them over a dask cluster.
+- :mod:`gostore.experiments.sweeps.plot` plots the table.
+- :mod:`gostore.experiments.sweeps.compare` compares it with published results.
+
+This package imports nothing itself, because a worker needs only one of its modules.
 """

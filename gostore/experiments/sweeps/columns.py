@@ -1,4 +1,4 @@
-"""What the name of a column says: its unit, and whether its values are shares."""
+"""Axis labels and units derived from a sweep's column names, and tests for numeric and proportion columns."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ UNITS: Final = {
     "ns": "ns", "us": "µs", "ms": "ms", "s": "s", "min": "min", "h": "h", "percent": "%",
     "bytes": "bytes", "kb": "kB", "mb": "MB", "gb": "GB", "kib": "KiB", "mib": "MiB", "gib": "GiB",
 }  # fmt: skip
-"""The last word of a column's name, and the unit that it means."""
+"""Maps the suffix of a column name (``ms`` in ``latency_ms``) to the unit shown in labels."""
 
 
 def _split(column: str) -> tuple[str, str]:
-    """(name in words, unit or nothing)."""
+    """Split a column name into readable words and its unit, which is empty if the name has no unit suffix."""
     words, _, last = column.rpartition("_")
     if not words or last not in UNITS or words.endswith("_per"):
         return column.replace("_", " "), ""
@@ -21,29 +21,29 @@ def _split(column: str) -> tuple[str, str]:
 
 
 def label_of(column: str) -> str:
-    """``latency_ms`` is "latency (ms)"."""
+    """Return the axis label for a column name: ``latency_ms`` becomes "latency (ms)"."""
     words, unit = _split(column)
     return f"{words} ({unit})" if unit else words
 
 
 def setting_of(column: str, value: Any) -> str:
-    """``delay_ms`` and 5 are "delay = 5 ms"."""
+    """Return the legend label for a setting and its value: ``delay_ms`` and 5 become "delay = 5 ms"."""
     words, unit = _split(column)
     return f"{words} = {name_of(value)}" + (f" {unit}" if unit else "")
 
 
 def name_of(value: Any) -> str:
-    """Among numbers, pandas has NaN for None."""
+    """Format a setting's value as a string. NaN becomes "None", because pandas stores None as NaN among numbers."""
     return "None" if value is None or (isinstance(value, float) and math.isnan(value)) else str(value)
 
 
 def is_number(values: Any) -> bool:
-    """Whether a column has only finite numbers, and so an axis of its own."""
+    """Return whether a column contains only finite numbers, so that it can be plotted on a numeric axis."""
     return values.dtype.kind in "iuf" and bool(values.map(math.isfinite).all())
 
 
 def is_share(column: str, values: Any) -> bool:
-    """Whether a column has shares: truth values, or numbers from 0 to 1 that differ and have no unit."""
+    """Return whether a column holds proportions: booleans, or unitless numbers from 0 to 1 that are not all equal."""
     if values.dtype.kind == "b":
         return True
     return not _split(column)[1] and values.min() >= 0 and values.max() <= 1 and values.nunique() > 1

@@ -1,4 +1,4 @@
-"""``gs.compare``: the figures of a sweep beside published ones, or beside theory."""
+"""Test whether the results of a sweep agree with published values or a theoretical formula (``gs.compare``)."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 LEVEL: Final = 0.99
 
 ROUNDING: Final = 1e-9
-"""Numbers that differ by no more than this part of them are equal: 0.1 + 0.2 is 0.3."""
+"""Relative tolerance within which two floating-point numbers count as equal, so that 0.1 + 0.2 equals 0.3."""
 
 Published = Mapping[Any, float | str] | Callable[..., float]
 
@@ -46,80 +46,87 @@ def compare(
     trials: int | Mapping[Any, int] | None = None,
     statistic: str = "median",
 ) -> pd.DataFrame:
-    """Put the median (or the mean) of column ``y`` for each value of ``x`` beside a published figure.
+    """Compare the median (or mean) of column ``y`` with a published value, for each value of ``x``.
 
-    ``published``: value of ``x`` -> figure, or a function of columns, such as ``lambda nodes: 2 * nodes``. ``x`` may be
-    several columns; the keys are tuples then. A figure counts as rounded to its last digit: 1.7 stands for 1.65 to
-    1.75, and ``"1.70"`` for 1.695 to 1.705. ``trials``: from how many trials the published figures come, the same for
-    all or for each value of ``x``. None: they are exact, as a theory is. ``statistic``: ``"median"`` or ``"mean"``.
+    ``published`` maps each value of ``x`` to the published value, or is a function of columns, such as
+    ``lambda nodes: 2 * nodes``. If ``x`` lists several columns, the keys are tuples. A published value is treated as
+    rounded to its last digit: 1.7 stands for 1.65 to 1.75, and ``"1.70"`` for 1.695 to 1.705. ``trials`` is the number
+    of trials behind the published values, either one number or one per value of ``x``. None means that they are exact,
+    as for a theory. ``statistic`` is ``"median"`` or ``"mean"``.
 
     Returns a table with the columns ``x``, ``published``, ``ours``, ``low``, ``high``, ``rows`` (runs with a value) and
-    ``agrees``. If both sets of trials follow the same distribution, the published figure lies from ``low`` to ``high``
-    in 99 % of all comparisons; the range allows for the spread of both. ``agrees`` says whether it does, and is None if
-    there are too few runs to tell. If anything is doubtful, a column ``note`` says it.
+    ``agrees``. If both sets of trials have the same distribution, the published value lies between ``low`` and ``high``
+    in 99 % of comparisons; this interval accounts for the sampling error of both. ``agrees`` says whether it does, and
+    is None if there are too few runs to decide. Any caveats appear in an extra column ``note``.
 
-    A setting that was swept and is not in ``x`` gets a row for each of its values: runs with different settings are
-    never mixed. A run with many samples (the function returned a list) counts as one value, their median or mean.
-    Published figures for which the table has no runs are named in a warning.
+    A swept setting that is not in ``x`` gets one row per value, so runs with different settings are never mixed. A run
+    with many samples (the function returned a list) counts as one value, their median or mean. A warning lists the
+    published values for which the table has no runs.
     """
     import pandas
 
     if statistic not in ("median", "mean"):
         raise BadRequest(f"statistic = {statistic!r}: expected 'median' or 'mean'")
     columns = [x] if isinstance(x, str) else list(x)
-    figures: Mapping[Any, Any] = {} if callable(published) else published
-    given = [*figures, *(trials if isinstance(trials, Mapping) else ())]
-    single = isinstance(x, str) or (len(columns) == 1 and not any(isinstance(key, tuple) for key in given))
+    published_values: Mapping[Any, Any] = {} if callable(published) else published
+    published_keys = [*published_values, *(trials if isinstance(trials, Mapping) else ())]
+    single = isinstance(x, str) or (len(columns) == 1 and not any(isinstance(key, tuple) for key in published_keys))
     check_columns(table, [*columns, y])
     runs, _ = runs_of(table, y)
     unnamed = left_out(runs, columns)
-    trials_there = shares_of(y, runs) if statistic == "mean" else 0
-    keys = PublishedFigures(figures)
-    found = []
+    trials_per_run = shares_of(y, runs) if statistic == "mean" else 0
+    keys = PublishedFigures(published_values)
+    results = []
     every = [*columns, *unnamed]
-    for places, group in table.groupby([table[name].map(hashable) for name in every], sort=False, dropna=False):
-        value = places[0] if single else places[: len(columns)]
-        rows, left = runs_of(group, y)
-        figure, unit = (_theory(published, rows), 0.0) if callable(published) else keys.find(value)
-        if figure is None:
+    for group_key, group in table.groupby([table[name].map(hashable) for name in every], sort=False, dropna=False):
+        value = group_key[0] if single else group_key[: len(columns)]
+        rows, omitted = runs_of(group, y)
+        expected, unit = (_theory(published, rows), 0.0) if callable(published) else keys.find(value)
+        if expected is None:
             continue
-        unit = max(unit, ROUNDING * abs(figure))
+        unit = max(unit, ROUNDING * abs(expected))
         others = (trials.get(value) if isinstance(trials, Mapping) else trials) or math.inf
         values = values_of(rows[SAMPLES], median if statistic == "median" else fmean) if len(rows) else []
-        ours, low, high, needed = _range(values, others, statistic, trials_there, y)
-        notes = ([f"too few runs: {needed}"] if needed else []) + left.words()
-        found.append(
-            dict(zip(every, places, strict=True))
-            | {"published": figure, "ours": ours, "low": low, "high": high, "rows": len(values)}
-            | {"agrees": None if needed else low <= figure + unit and figure - unit <= high, "note": "; ".join(notes)}
+        ours, low, high, needed = _range(values, others, statistic, trials_per_run, y)
+        notes = ([f"too few runs: {needed}"] if needed else []) + omitted.words()
+        results.append(
+            dict(zip(every, group_key, strict=True))
+            | {"published": expected, "ours": ours, "low": low, "high": high, "rows": len(values)}
+            | {
+                "agrees": None if needed else low <= expected + unit and expected - unit <= high,
+                "note": "; ".join(notes),
+            }
         )
-    if not found:
-        raise BadRequest(f"nothing to compare: no value of {' and '.join(columns)} in the table has a published figure")
+    if not results:
+        raise BadRequest(f"nothing to compare: no value of {' and '.join(columns)} in the table has a published value")
     if unused := keys.unused():
-        warnings.warn(f"the table has no runs for these published figures: {unused}", stacklevel=2)
-    compared = pandas.DataFrame(found)
+        warnings.warn(f"the table has no runs for these published values: {unused}", stacklevel=2)
+    compared = pandas.DataFrame(results)
     return compared if compared["note"].any() else compared.drop(columns="note")
 
 
 class PublishedFigures:
-    """Published figures by their keys. Numbers are equal if they differ by rounding only: 0.1 + 0.2 is 0.3."""
+    """A lookup table of published values that tolerates floating-point error in its keys and tracks unused keys."""
 
     def __init__(self, published: Mapping[Any, Any]) -> None:
         self._published = published
         self._used: set[Any] = set()
 
     def find(self, value: Any) -> tuple[float | None, float]:
-        """(figure, half a unit of its last digit), or None."""
+        """Return the published value for the key ``value`` and its rounding tolerance, or ``(None, 0.0)``.
+
+        The tolerance is half a unit of the published value's last digit.
+        """
         key = next((key for key in self._published if _same(key, value)), NOWHERE)
         if key is NOWHERE:
             return None, 0.0
         self._used.add(key)
-        figure = own_number(self._published[key])
+        number = own_number(self._published[key])
         try:
-            digits = Decimal(str(figure)).as_tuple().exponent
-            return float(figure), 0.5 * 10.0**digits if isinstance(digits, int) else 0.0
+            digits = Decimal(str(number)).as_tuple().exponent
+            return float(number), 0.5 * 10.0**digits if isinstance(digits, int) else 0.0
         except (ArithmeticError, ValueError, TypeError):
-            raise BadRequest(f"published: {key!r}: {figure!r:.60} is not a number") from None
+            raise BadRequest(f"published: {key!r}: {number!r:.60} is not a number") from None
 
     def unused(self) -> str:
         return ", ".join(str(key) for key in self._published if key not in self._used)
@@ -133,7 +140,7 @@ def _same(key: Any, value: Any) -> bool:
 
 
 def _theory(published: Callable[..., float], rows: pd.DataFrame) -> float | None:
-    """None if no run is left to say its settings."""
+    """Evaluate the theoretical formula ``published`` for the settings of ``rows``. Return None if there are no rows."""
     names = names_taken(published, [str(name) for name in rows.columns if name != SAMPLES], "published")
     return float(published(**{name: rows.iloc[0][name] for name in names})) if len(rows) else None
 
@@ -141,7 +148,11 @@ def _theory(published: Callable[..., float], rows: pd.DataFrame) -> float | None
 def _range(
     values: list[float], others: float, statistic: str, trials: int, column: str
 ) -> tuple[float, float, float, str]:
-    """Our figure, its range, and how many runs it takes to have one; that is empty if there are enough."""
+    """Return the sweep's median or mean, the bounds of its comparison interval, and a note on the sample size.
+
+    ``others`` is the number of published trials. The note says how many runs are needed, and is empty if there are
+    enough.
+    """
     if not values:
         return math.nan, -math.inf, math.inf, "none has a value"
     if statistic == "median":

@@ -1,6 +1,6 @@
-"""Computes the rows of a sweep, in a process of :mod:`gostore.system.pool`.
+"""The worker side of a sweep: computes rows in a process of :mod:`gostore.system.pool`.
 
-What the function prints is kept out of the way; the end of it belongs to the error of a row that fails.
+The function's printed output is captured. If the row fails, the end of that output is added to its error.
 """
 
 from __future__ import annotations
@@ -22,19 +22,21 @@ from gostore.usercode.failures import collecting
 from gostore.usercode.parcel import Parcel
 
 PRINTED_MAX: Final = 2_000
-"""Characters of a function's output that a failing row keeps."""
+"""Number of characters from the end of a function's printed output that are included in a failed row's error."""
 
 FAILURES_MAX: Final = 3
-"""Nodes that ended by an error of their class, as a row names them."""
+"""Maximum number of node failures caused by user code that one row lists."""
 
 Outcome = dict[str, Any]
-"""``values`` (a dictionary), ``error`` (empty when there was none), ``cpu_s``, and ``failures``, which only some rows
-have: which nodes of their clusters were ended by an error of the user's code, in words."""
+"""The result of computing one row, with the keys ``values`` (a dictionary), ``error`` (empty on success) and ``cpu_s``.
+
+The optional key ``failures`` describes the nodes of the row's clusters that stopped because of an error in user code.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """``settings``: pickled by value. ``number``: the place of the row in the sweep."""
+    """One row of a sweep to compute: its index ``number``, its ``settings`` (pickled by value) and its ``seed``."""
 
     number: int
     settings: bytes
@@ -42,7 +44,10 @@ class Job:
 
 
 def computing(parcel: Parcel) -> Callable[[Job], Outcome]:
-    """What computes a row with this function. Raises :class:`BadRequest` if the function cannot be loaded here."""
+    """Load the pickled sweep function, and return a callable that computes one :class:`Job` with it.
+
+    Raises :class:`BadRequest` if the function cannot be loaded in this process.
+    """
     try:
         function = parcel.open()
     except Exception as error:
@@ -51,7 +56,7 @@ def computing(parcel: Parcel) -> Callable[[Job], Outcome]:
 
 
 class Printed(io.TextIOBase):
-    """The last characters of the printed output."""
+    """A text stream that captures printed output and keeps only its last ``PRINTED_MAX`` characters."""
 
     def __init__(self) -> None:
         self.text = ""
@@ -65,17 +70,17 @@ class Printed(io.TextIOBase):
 
 
 def seed_everything(seed: int) -> None:
-    """Give the global generators of Python and NumPy their seed, for functions that use them."""
+    """Seed the global random number generators of Python and NumPy, for swept functions that use them."""
     random.seed(seed)
     try:
-        import numpy  # also when it is the function that would import it first
+        import numpy  # import it now, because the function may be the first to use it
     except ImportError:
         return
     numpy.random.seed(seed % 2**32)
 
 
 def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -> Outcome:
-    """Call the function and turn its result into plain values. An error becomes part of the outcome."""
+    """Call the swept function for one row, and return its serializable values, or its error, as an outcome."""
     printed = Printed()
     before = sys.stdout, sys.stderr
     sys.stdout = sys.stderr = printed
@@ -87,7 +92,7 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
         try:
             values = plain_row(function(seed=seed, **settings))
         except BaseException as raised:
-            # Also SystemExit: a function that ends the process would lose the rows after it.
+            # Catch SystemExit too: if the function exited the process, the following rows would be lost.
             error = describe(raised)
             if printed.text.strip():
                 error += f"\nprinted: {printed.text.strip()}"
@@ -103,15 +108,18 @@ def _shortened(failures: list[str]) -> str:
 
 
 def describe(error: BaseException) -> str:
-    """The error with the last line of the user's code that it went through."""
+    """Format an exception with the innermost line of user code in its traceback."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
-    theirs = [frame for frame in frames if f"{os.sep}gostore{os.sep}" not in frame.filename] or frames
-    where = f" (line {theirs[-1].lineno} of {theirs[-1].name}: {theirs[-1].line})" if theirs else ""
+    user_frames = [frame for frame in frames if f"{os.sep}gostore{os.sep}" not in frame.filename] or frames
+    where = f" (line {user_frames[-1].lineno} of {user_frames[-1].name}: {user_frames[-1].line})" if user_frames else ""
     return f"{type(error).__name__}: {error}{where}"
 
 
 def plain_row(result: Any) -> dict[str, Any]:
-    """A dictionary of plain values: of a single value, the column ``value``; of None, nothing. Raises ``TypeError``."""
+    """Convert a swept function's result to a dictionary of JSON-serializable column values.
+
+    A single value becomes the column ``value``, and None gives no columns. Raises ``TypeError`` for unsupported values.
+    """
     if result is None:
         return {}
     if not isinstance(result, dict):
@@ -123,7 +131,10 @@ def plain_row(result: Any) -> dict[str, Any]:
 
 
 def plain(value: Any, where: str) -> Any:
-    """The value as JSON can hold it; numbers of NumPy as Python's."""
+    """Convert a value to JSON-serializable types, including NumPy numbers and arrays.
+
+    Raises ``TypeError``, which names the value as ``where``, if that is impossible.
+    """
     if isinstance(value, bool | int | str | type(None)):
         return value
     if isinstance(value, float):

@@ -1,4 +1,4 @@
-"""Draws one line of a sweep's figure: means, percentiles, dots, boxes, bars or a cumulative distribution."""
+"""Draw one data series of a sweep's plot as means, percentiles, dots, boxes, bars or a cumulative distribution."""
 
 from __future__ import annotations
 
@@ -18,30 +18,30 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 WHISKER: Final = 1.5
-"""How far the whiskers of a box reach at most, in heights of the box (Tukey 1977)."""
+"""Maximum length of a box plot's whiskers, as a multiple of the interquartile range (Tukey 1977)."""
 
 BESIDE: Final = 0.8
-"""The share of a place that boxes or bars beside each other take."""
+"""Fraction of the distance between two x positions that a group of side-by-side boxes or bars occupies."""
 
 
 @dataclass(slots=True)
 class Curve:
-    """What one line shows. ``runs``: place on the x axis -> the samples of each run there."""
+    """One data series of a plot. ``runs`` maps each x position to the samples of each run at that position."""
 
     label: str | None
     pen: Pen
     runs: dict[float, list[Sequence[float]]]
     percentile: float | None = None
     trials: int = 0
-    """Behind each value, if they are shares."""
+    """The number of trials behind each value if the values are proportions, otherwise 0."""
     shift: tuple[int, int] = (0, 1)
-    """Which of how many groups it is, for what stands side by side."""
+    """The index of this series and the number of series, used to position boxes or bars side by side."""
     open_ends: int = field(default=0)
-    """Points with too few runs for an interval; drawing sets it."""
+    """The number of points with too few runs for a confidence interval. It is counted while drawing."""
 
     @property
     def places(self) -> list[float]:
-        return sorted(place for place, runs in self.runs.items() if any(map(present, runs)))
+        return sorted(position for position, runs in self.runs.items() if any(map(present, runs)))
 
     def values(self, place: float, measure: Callable[[Sequence[float]], float] = fmean) -> list[float]:
         return values_of(self.runs[place], measure)
@@ -50,20 +50,20 @@ class Curve:
         return sorted(sample for run in self.runs[place] for sample in present(run))
 
     def beside(self, place: float) -> tuple[float, float]:
-        """(middle, width) of what this group has at a place."""
+        """Return the x centre and the width of this series' box or bar at the x position ``place``."""
         number, count = self.shift
         width = BESIDE / count
         return place + (number - (count - 1) / 2) * width, width
 
     def level(self, place: float, value: float) -> list[tuple[float, float]]:
-        """A line across what this group has at a place, and a gap behind it."""
+        """Return the points of a horizontal line at ``value`` across this series' bar, followed by a gap (NaN)."""
         at, width = self.beside(place)
         return [(at - width / 2, value), (at + width / 2, value), (at + width / 2, math.nan)]
 
 
 def draw_means(ax: Axes, group: Curve, column: str) -> None:
-    """Means, or a percentile, with their confidence intervals."""
-    points = [(place, *_estimate(group, place, column)) for place in group.places]
+    """Draw a series as a line through its means (or percentiles), with confidence intervals as error bars."""
+    points = [(position, *_estimate(group, position, column)) for position in group.places]
     if points:
         xs, middles, below, above = zip(*points, strict=True)
         style = {**group.pen.line, **group.pen.dots}
@@ -72,10 +72,10 @@ def draw_means(ax: Axes, group: Curve, column: str) -> None:
 
 def draw_bars(ax: Axes, group: Curve, column: str) -> None:
     pen = group.pen
-    for place in group.places:
-        middle, below, above = _estimate(group, place, column)
-        at, width = group.beside(place)
-        first = place == group.places[0]
+    for position in group.places:
+        middle, below, above = _estimate(group, position, column)
+        at, width = group.beside(position)
+        first = position == group.places[0]
         ax.bar(
             at, middle, 0.92 * width, yerr=[[below], [above]], color=pen.paper if pen.hollow else pen.color,
             edgecolor=pen.color, label=group.label if first else None, capsize=pen.look.cap,
@@ -83,12 +83,12 @@ def draw_bars(ax: Axes, group: Curve, column: str) -> None:
         )  # fmt: skip
 
 
-def _estimate(group: Curve, place: float, column: str) -> tuple[float, float, float]:
-    """(value, length of the interval below it, above it)."""
+def _estimate(group: Curve, position: float, column: str) -> tuple[float, float, float]:
+    """Return the mean or percentile at one x position, and the lengths of its lower and upper error bars."""
     if group.percentile is not None:
-        middle, low, high = _percentile(group, place, column, group.percentile)
+        middle, low, high = _percentile(group, position, column, group.percentile)
     else:
-        values = finite(group.values(place), column, "Draw a percentile, kind='distribution' or kind='cdf'")
+        values = finite(group.values(position), column, "Draw a percentile, kind='distribution' or kind='cdf'")
         middle, low, high = share_interval(values, group.trials) if group.trials else _around(*interval(values))
     if not (math.isfinite(low) and math.isfinite(high)):
         group.open_ends += 1
@@ -100,33 +100,39 @@ def _around(middle: float, half: float) -> tuple[float, float, float]:
     return middle, middle - half, middle + half
 
 
-def _percentile(group: Curve, place: float, column: str, percent: float) -> tuple[float, float, float]:
-    """(value, low, high): its mean over the runs, of the samples of each; or over all runs, if each has one value."""
-    if any(len(present(run)) > 1 for run in group.runs[place]):
-        values = group.values(place, lambda samples: percentile_of(samples, percent))
+def _percentile(group: Curve, position: float, column: str, percent: float) -> tuple[float, float, float]:
+    """Return a percentile at one x position with its confidence interval, as ``(value, low, high)``.
+
+    If runs have several samples, this is the mean of the per-run percentiles. Otherwise it is the percentile over all
+    runs.
+    """
+    if any(len(present(run)) > 1 for run in group.runs[position]):
+        values = group.values(position, lambda samples: percentile_of(samples, percent))
         return _around(*interval(finite(values, column, "Draw a lower percentile or kind='cdf'")))
-    values = group.values(place)
+    values = group.values(position)
     middle = percentile_of(values, percent)
     finite([middle], column, "Draw a lower percentile or kind='cdf'")
     return middle, *percentile_range(values, percent)
 
 
 def draw_dots(ax: Axes, group: Curve, column: str) -> None:
-    """Every sample, and the median."""
+    """Draw every sample of a series as a dot, and a line through the medians."""
     pen = group.pen
-    for place in group.places:
-        samples = [sample for sample in group.samples(place) if math.isfinite(sample)]
-        ax.plot([place] * len(samples), samples, **{**pen.dots, "ls": "", "ms": pen.look.marker * 2 / 3, "alpha": 0.35})
-    medians = [(place, percentile_of(group.samples(place), 50)) for place in group.places]
-    shown = [(place, median) for place, median in medians if math.isfinite(median)]
+    for position in group.places:
+        samples = [sample for sample in group.samples(position) if math.isfinite(sample)]
+        ax.plot(
+            [position] * len(samples), samples, **{**pen.dots, "ls": "", "ms": pen.look.marker * 2 / 3, "alpha": 0.35}
+        )
+    medians = [(position, percentile_of(group.samples(position), 50)) for position in group.places]
+    shown = [(position, median) for position, median in medians if math.isfinite(median)]
     ax.plot([x for x, _ in shown], [y for _, y in shown], label=group.label, **{**pen.line, **pen.dots})
 
 
 def draw_boxes(ax: Axes, group: Curve, column: str) -> None:
-    """Quartiles, whiskers and the samples beyond them."""
-    pen, boxes, places = group.pen, [], []
-    for place in group.places:
-        samples = group.samples(place)
+    """Draw a series as box plots: quartiles, whiskers and outliers."""
+    pen, boxes, slots = group.pen, [], []
+    for position in group.places:
+        samples = group.samples(position)
         low, median, high = (percentile_of(samples, percent) for percent in (25, 50, 75))
         finite([low, median, high], column, "Draw kind='cdf'")
         reach = WHISKER * (high - low)
@@ -134,11 +140,11 @@ def draw_boxes(ax: Axes, group: Curve, column: str) -> None:
         outside = [sample for sample in samples if math.isfinite(sample) and not low - reach <= sample <= high + reach]
         boxes.append({"q1": low, "med": median, "q3": high, "whislo": inside[0], "whishi": inside[-1],
                       "fliers": outside})  # fmt: skip
-        places.append(group.beside(place))
+        slots.append(group.beside(position))
     if boxes:
         thin = {"color": pen.color, "lw": 0.7 * pen.look.line}
         ax.bxp(
-            boxes, positions=[at for at, _ in places], widths=[0.85 * width for _, width in places], patch_artist=True,
+            boxes, positions=[at for at, _ in slots], widths=[0.85 * width for _, width in slots], patch_artist=True,
             manage_ticks=False, boxprops={"facecolor": pen.color + "40", "edgecolor": pen.color, "lw": thin["lw"]},
             medianprops={"color": pen.color, "lw": 1.4 * pen.look.line}, whiskerprops=thin, capprops=thin,
             flierprops={"marker": pen.marker, "ms": pen.look.marker / 2, "mec": pen.color, "mfc": "none"},
@@ -147,7 +153,10 @@ def draw_boxes(ax: Axes, group: Curve, column: str) -> None:
 
 
 def draw_cdf(ax: Axes, group: Curve, column: str) -> None:
-    """A step for each value. Runs count the same, however many samples they have; it ends below 1 if some lack one."""
+    """Draw a series as an empirical cumulative distribution function (CDF).
+
+    All runs have equal weight, however many samples they have. The curve ends below 1 if some values are missing.
+    """
     (runs,) = group.runs.values()
     steps = sorted((sample, 1 / len(run) / len(runs)) for run in runs for sample in run if math.isfinite(sample))
     if steps:
@@ -167,12 +176,15 @@ DRAW: Final[dict[str, Callable[[Axes, Curve, str], None]]] = {
 
 
 def check_percentiles(percentile: float | Sequence[float] | None, kind: str) -> list[float | None]:
-    """Those to draw; one None for the mean. Raises :class:`BadRequest`."""
+    """Validate the ``percentile`` argument, and return the list of percentiles to draw (``[None]`` for the mean).
+
+    Raises :class:`BadRequest`.
+    """
     if percentile is None:
         return [None]
-    found = list(percentile) if isinstance(percentile, Sequence) else [percentile]
-    if not found or not all(isinstance(each, int | float) and 0 < each < 100 for each in found):
+    percentiles = list(percentile) if isinstance(percentile, Sequence) else [percentile]
+    if not percentiles or not all(isinstance(each, int | float) and 0 < each < 100 for each in percentiles):
         raise BadRequest(f"percentile = {percentile!r}: expected a number between 0 and 100, or several")
     if kind not in ("mean", "bar"):
         raise BadRequest(f"percentile is for kind='mean' and 'bar'; kind={kind!r} shows the whole distribution")
-    return [*found]
+    return [*percentiles]

@@ -1,7 +1,7 @@
-"""The same rows on the machines of a dask cluster.
+"""The dask backend of ``gs.sweep``: computes the rows on the machines of a dask cluster.
 
-A dask task computes a batch of jobs in a worker process of our own, as a sweep on one machine does: the same
-rows everywhere. GoStore must be installed there, in the same version.
+Each dask task computes a batch of jobs in a GoStore worker process, just as a local sweep does, so the rows are the
+same. The same version of GoStore must be installed on those machines.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from gostore.system.pool import Lost, Worker
 from gostore.usercode.parcel import Parcel
 
 TASKS_EACH: Final = 8
-"""Tasks for each thread of the cluster: few enough to be cheap, enough to share the work out evenly."""
+"""Target number of dask tasks per cluster thread: few enough for low overhead, enough for an even load."""
 
 JOBS_MAX: Final = 100
 
@@ -26,21 +26,27 @@ _mine = threading.local()
 
 
 def compute_batch(parcel: Parcel, jobs: Sequence[Job], timeout_s: float | None) -> list[tuple[Job, Outcome | Lost]]:
-    """Runs in a thread of a dask worker, which keeps its process for the next batch of the same sweep."""
+    """Compute a batch of jobs in a thread of a dask worker, and return each job with its outcome.
+
+    The thread keeps its worker process for the next batch of the same sweep.
+    """
     if getattr(_mine, "parcel", None) != parcel:
         if hasattr(_mine, "worker"):
             _mine.worker.stop()
         _mine.parcel, _mine.worker = parcel, Worker(partial(computing, parcel))
-    found: list[tuple[Job, Outcome | Lost]] = []
-    while len(found) < len(jobs):
-        found += _mine.worker.run(jobs[len(found) :], timeout_s)
-    return found
+    outcomes: list[tuple[Job, Outcome | Lost]] = []
+    while len(outcomes) < len(jobs):
+        outcomes += _mine.worker.run(jobs[len(outcomes) :], timeout_s)
+    return outcomes
 
 
 def run_elsewhere(
     client: Any, parcel: Parcel, jobs: Sequence[Job], timeout_s: float | None
 ) -> Iterator[tuple[Job, Outcome | Lost]]:
-    """Outcomes as they come, as from a :class:`~gostore.system.pool.Pool`."""
+    """Run ``jobs`` on the dask ``client``, and yield ``(job, outcome)`` pairs as they complete.
+
+    The pairs are the same as those of a local :class:`~gostore.system.pool.Pool`.
+    """
     try:
         from distributed import as_completed
     except ImportError:
@@ -50,7 +56,7 @@ def run_elsewhere(
     batches = [list(jobs[start : start + size]) for start in range(0, len(jobs), size)]
     shared = client.scatter(parcel, broadcast=True)
     futures = [client.submit(compute_batch, shared, batch, timeout_s, pure=False) for batch in batches]
-    whose = {future.key: batch for future, batch in zip(futures, batches, strict=True)}
+    batch_by_key = {future.key: batch for future, batch in zip(futures, batches, strict=True)}
     try:
         for future in as_completed(futures):  # type: ignore[no-untyped-call]
             error = future.exception()
@@ -59,7 +65,7 @@ def run_elsewhere(
             if error is None:
                 yield from future.result()
             else:
-                lost = Lost(f"the dask cluster lost it: {error!r:.200}", 0.0)
-                yield from ((job, lost) for job in whose[future.key])
+                lost = Lost(f"the dask cluster lost this row: {error!r:.200}", 0.0)
+                yield from ((job, lost) for job in batch_by_key[future.key])
     finally:
         client.cancel(futures)

@@ -1,6 +1,7 @@
-"""``gs.plot`` draws the table of a sweep, with confidence intervals, a theoretical curve and published points.
+"""Plot a sweep's table with confidence intervals, a theoretical curve and published points (``gs.plot``).
 
-``runs.py`` decides which runs count, and ``drawing.py`` draws the lines. The caption says what a figure leaves out.
+:mod:`gostore.experiments.sweeps.runs` selects the runs, and :mod:`gostore.experiments.sweeps.drawing` draws the series.
+The caption states which runs were omitted.
 """
 
 from __future__ import annotations
@@ -30,10 +31,10 @@ KINDS: Final = {
 }
 
 LINES_MAX: Final = 12
-"""Lines for settings that nobody has named; more are a tangle."""
+"""Maximum number of lines in a plot that is split by swept settings that the caller did not name in ``by``."""
 
 POINTS_MAX: Final = 1_000
-"""At which a theory beside a cumulative distribution is computed."""
+"""Maximum number of points at which a theoretical curve is evaluated in a cumulative distribution plot."""
 
 
 def plot(
@@ -49,74 +50,84 @@ def plot(
     width: str = "page",
     ax: Axes | None = None,
 ) -> Axes:
-    """Draw column ``y`` over column ``x`` of a sweep's table, with one line for each value of ``by``.
+    """Plot column ``y`` against column ``x`` of a sweep's table, with one line for each value of ``by``.
 
-    A setting that was swept and is not named gets a line for each of its values, too: runs with different settings are
-    never mixed. To mix them on purpose, drop its column from the table.
+    Any other swept setting also gets one line per value, so runs with different settings are never mixed. To mix them
+    on purpose, drop that column from the table.
 
-    ``kind="mean"``: the mean over all runs with its 95 % confidence interval: Wilson's for shares, which are values
-    from 0 to 1 without a unit, and Student's t for all others. ``kind="bar"``: the same as bars. ``"distribution"``:
-    every run as a dot, and the median. ``"box"``: quartiles. ``"cdf"``: the cumulative distribution of column ``x``;
-    there is no ``y``. ``percentile=99`` draws a percentile instead of the mean; a list draws several.
+    ``kind`` selects the type of plot:
 
-    A run may have many samples: the function returned a list. Its mean or percentile then counts as one value.
+    - ``"mean"``: the mean over all runs with its 95 % confidence interval. This is the Wilson interval for proportions
+      (unitless values from 0 to 1), and Student's t interval otherwise.
+    - ``"bar"``: the same, as bars.
+    - ``"distribution"``: every run as a dot, and the median.
+    - ``"box"``: a box plot of the quartiles.
+    - ``"cdf"``: the cumulative distribution of column ``x``; omit ``y``.
 
-    ``theory``: a function of columns of the table, such as ``lambda nodes: 4 * nodes``, drawn as a dashed line. It is
-    called once for each point. ``published``: value of ``x`` -> figure, drawn as crosses; with ``by``, a key may be
-    ``(x, by)``, too. ``width="column"``: 3.33 inches wide, with small letters, for a paper with two columns.
-    ``ax``: matplotlib axes to draw on. Returns the axes; those made here have ``save("figure.pdf")``, and ``caption``
-    with what the caption of the figure should say.
+    ``percentile=99`` draws a percentile instead of the mean, and a list draws several. If a run has many samples (the
+    function returned a list), their mean or percentile counts as one value.
 
-    Runs that failed or have no value are omitted; the caption states their numbers. Raises a :class:`BadRequest` that
-    names the columns if one does not exist.
+    ``theory`` is a function of columns, such as ``lambda nodes: 4 * nodes``. It is called once per point and drawn as a
+    dashed line. ``published`` maps values of ``x`` (or, with ``by``, also ``(x, by)`` pairs) to published values, which
+    are drawn as crosses. ``width="column"`` makes the plot 3.33 inches wide with small fonts, for a two-column paper.
+
+    Returns the matplotlib axes, which are ``ax`` if that is given. Axes created here also have ``save("figure.pdf")``
+    and a suggested ``caption``.
+
+    Runs that failed or have no value are omitted, and the caption counts them. Raises :class:`BadRequest`, which lists
+    the table's columns, if a named column does not exist.
     """
     value = _check(kind, width, x, y)
     percentiles = check_percentiles(percentile, kind)
     named = [by] if isinstance(by, str) else list(by or ())
     check_columns(table, [x, value, *named])
-    rows, left = runs_of(table, value)
-    if left.without == len(rows):
-        raise BadRequest(f"nothing to draw: no row has a value of {value}" + "".join(f"; {w}" for w in left.words()))
+    rows, omitted = runs_of(table, value)
+    if omitted.without == len(rows):
+        raise BadRequest(f"nothing to draw: no row has a value of {value}" + "".join(f"; {w}" for w in omitted.words()))
     unnamed = left_out(rows, named if kind == "cdf" else [x, *named])
     look = COLUMN if width == "column" else PAGE
     ax = ax if ax is not None else _new_axes(look)
-    beside = kind in ("box", "bar")
-    places = float if kind == "cdf" else _places(ax, rows[x], named=beside)
+    side_by_side = kind in ("box", "bar")
+    to_position = float if kind == "cdf" else _places(ax, rows[x], named=side_by_side)
     groups = _groups(rows, [*named, *unnamed], unnamed)
     trials = shares_of(value, rows) if kind in ("mean", "bar") and percentile is None else 0
     drawn: list[Curve] = []
     lines: dict[tuple[Any, ...], Curve] = {}
-    for found, group in groups:
+    for group_key, group in groups:
         for percent in percentiles:
-            labels = [setting_of(name, each) for name, each in zip([*named, *unnamed], found, strict=True)]
+            labels = [setting_of(name, each) for name, each in zip([*named, *unnamed], group_key, strict=True)]
             labels += [percentile_name(percent)] if percent and len(percentiles) > 1 else []
             runs: dict[float, list[Sequence[float]]] = {}
-            for place, samples in zip([0.0] * len(group) if kind == "cdf" else map(places, group[x]), group[SAMPLES],
-                                      strict=True):  # fmt: skip
-                runs.setdefault(place, []).append(samples)
+            positions = [0.0] * len(group) if kind == "cdf" else map(to_position, group[x])
+            for position, samples in zip(positions, group[SAMPLES], strict=True):
+                runs.setdefault(position, []).append(samples)
             number = len(drawn)
             line = Curve(", ".join(labels) or None, pen_of(number, ax, look), runs, percent, trials,
-                         (number, len(groups) * len(percentiles)) if beside else (0, 1))  # fmt: skip
+                         (number, len(groups) * len(percentiles)) if side_by_side else (0, 1))  # fmt: skip
             DRAW[kind](ax, line, value)
             drawn.append(line)
-        lines[found] = drawn[-1]
+        lines[group_key] = drawn[-1]
         if theory is not None:
-            _theory(ax, group, x, places, theory, [*named, *unnamed], drawn[-1], cdf=kind == "cdf")
+            _theory(ax, group, x, to_position, theory, [*named, *unnamed], drawn[-1], cdf=kind == "cdf")
     if published is not None:
-        _published(ax, published, places, lines, look)
+        _published(ax, published, to_position, lines, look)
     _finish(ax, x, y, rows, look, many=any(len(each) > 1 for each in rows[SAMPLES]))
-    words = [_method(kind, percentiles, rows) + (" (Wilson)" if trials else ""), _counts(drawn, kind), *left.words()]
-    words += [f"a line for each {name}" for name in unnamed]
+    phrases = [
+        _method(kind, percentiles, rows) + (" (Wilson)" if trials else ""),
+        _counts(drawn, kind),
+        *omitted.words(),
+    ]
+    phrases += [f"a line for each {name}" for name in unnamed]
     if open_ends := sum(line.open_ends for line in drawn):
-        words.append(f"too few runs for {open_ends} of the intervals")
-    _caption(ax, words, look, [word for word in left.words() if word.startswith("interrupted")])
+        phrases.append(f"too few runs for {open_ends} of the intervals")
+    _caption(ax, phrases, look, [word for word in omitted.words() if word.startswith("interrupted")])
     if len(drawn) > 1 or named or theory is not None or published is not None:
         _legend(ax, look)
     return ax
 
 
 def _check(kind: str, width: str, x: str, y: str | None) -> str:
-    """The column that is measured."""
+    """Validate the plot's arguments, and return the name of the measured column. Raises :class:`BadRequest`."""
     if kind not in KINDS:
         raise BadRequest(f"kind = {kind!r}: expected 'mean', 'bar', 'box', 'distribution' or 'cdf'")
     if width not in ("page", "column"):
@@ -127,15 +138,18 @@ def _check(kind: str, width: str, x: str, y: str | None) -> str:
 
 
 def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tuple[tuple[Any, ...], pd.DataFrame]]:
-    """The runs of each line, with the values of its settings. Raises :class:`BadRequest` for too many of them."""
+    """Group the runs by the settings ``names``, and return ``(setting values, runs)`` for each line.
+
+    Raises :class:`BadRequest` if the ``unnamed`` settings cause more than ``LINES_MAX`` lines.
+    """
     if not names:
         return [((), rows)]
     groups = list(rows.groupby([rows[name].map(hashable) for name in names], sort=False, dropna=False))
     if unnamed and len(groups) > LINES_MAX:
-        one = f"table[table[{unnamed[0]!r}] == {hashable(rows[unnamed[0]].iloc[0])!r}]"
+        example = f"table[table[{unnamed[0]!r}] == {hashable(rows[unnamed[0]].iloc[0])!r}]"
         raise BadRequest(
             f"the sweep also varies {' and '.join(unnamed)}, which makes {len(groups)} lines: choose one value, such "
-            f"as {one}, or name all with by={names}. To mix the runs on purpose, drop the column"
+            f"as {example}, or name all with by={names}. To mix the runs on purpose, drop the column"
         )
     return groups
 
@@ -150,9 +164,10 @@ def _new_axes(look: Look) -> Axes:
 
 
 def _places(ax: Axes, values: Any, *, named: bool) -> Callable[[Any], float]:
-    """Where a value stands on the axis: a number at itself, anything else in the order of the table.
+    """Return a function that maps a value to its x position, and label the ticks if the axis is categorical.
 
-    ``named``: numbers get names, too, in their order, as boxes and bars need equal room.
+    Numbers are their own positions; other values are spaced evenly in table order. With ``named``, numbers are spaced
+    evenly too, in ascending order, because boxes and bars need equal space.
     """
     numbers = is_number(values)
     if numbers and not named:
@@ -166,25 +181,25 @@ def _theory(
     ax: Axes, rows: pd.DataFrame, x: str, places: Callable[[Any], float], theory: Callable[..., float],
     by: list[str], line: Curve, *, cdf: bool,
 ) -> None:  # fmt: skip
-    """A line in a tone of the group's colour where each group has a theory of its own."""
+    """Draw the theoretical curve as a dashed line, in a shade of the series' colour if it depends on the series."""
     names = names_taken(theory, [str(name) for name in rows.columns if name != SAMPLES], "theory")
     points: dict[float, float] = {}
     if cdf:
-        seen = sorted({sample for samples in rows[SAMPLES] for sample in present(samples)})
+        sample_values = sorted({sample for samples in rows[SAMPLES] for sample in present(samples)})
         first = rows.iloc[0]
-        for value in seen[:: len(seen) // POINTS_MAX + 1]:
+        for value in sample_values[:: len(sample_values) // POINTS_MAX + 1]:
             points[value] = theory(**{name: value if name == x else first[name] for name in names})
     else:
         for _, row in rows[~rows[x].map(hashable).duplicated()].iterrows():
             points[places(row[x])] = theory(**{name: row[name] for name in names})
-    known = any(each.get_label() == "theory" for each in ax.lines)
-    own = bool({*by} & {*names})
-    curve = [(place, points[place]) for place in sorted(points)]
-    if own and line.shift != (0, 1):  # a level across each bar: lines from one to the next would cross
-        curve = [point for place, value in curve for point in line.level(place, value)]
+    in_legend = any(each.get_label() == "theory" for each in ax.lines)
+    per_series = bool({*by} & {*names})
+    curve = [(position, points[position]) for position in sorted(points)]
+    if per_series and line.shift != (0, 1):  # draw a level across each bar, as connecting lines would cross
+        curve = [point for position, value in curve for point in line.level(position, value)]
     ax.plot(
         *zip(*curve, strict=True), "--", lw=line.pen.look.line * 0.7, zorder=5,
-        color=line.pen.theory if own else ink_of(ax)[0], label=None if known else "theory",
+        color=line.pen.theory if per_series else ink_of(ax)[0], label=None if in_legend else "theory",
     )  # fmt: skip
 
 
@@ -192,24 +207,26 @@ def _published(
     ax: Axes, published: Mapping[Any, float | str], places: Callable[[Any], float],
     lines: Mapping[tuple[Any, ...], Curve], look: Look,
 ) -> None:  # fmt: skip
-    """A cross for each figure, on a ring of paper that lifts it from the lines."""
-    for number, (key, figure) in enumerate(published.items()):
-        value, *of = key if isinstance(key, tuple) else (key,)
-        line = lines.get(tuple(of))
+    """Draw each published value as a cross, outlined in the background colour so that it stands out."""
+    for number, (key, published_value) in enumerate(published.items()):
+        value, *series_key = key if isinstance(key, tuple) else (key,)
+        line = lines.get(tuple(series_key))
         try:
             at = places(value)
         except (ValueError, TypeError):
-            raise BadRequest(f"published: {value!r} is no value of the x axis") from None
+            raise BadRequest(f"published: {value!r} is not a value on the x axis") from None
         color = ink_of(ax)[0]
-        if line is not None and of:
+        if line is not None and series_key:
             at, color = line.beside(at)[0], line.pen.theory
         style: dict[str, Any] = {"ls": "", "zorder": 9, "marker": "x", "ms": 1.25 * look.marker}
-        ax.plot([at], [float(figure)], **style, color=ax.get_facecolor(), mew=2.2 * look.line)
-        ax.plot([at], [float(figure)], **style, color=color, mew=look.line, label=None if number else "published")
+        ax.plot([at], [float(published_value)], **style, color=ax.get_facecolor(), mew=2.2 * look.line)
+        ax.plot(
+            [at], [float(published_value)], **style, color=color, mew=look.line, label=None if number else "published"
+        )
 
 
 def _finish(ax: Axes, x: str, y: str | None, rows: pd.DataFrame, look: Look, *, many: bool) -> None:
-    """Labels and axes. ``many``: runs have several samples."""
+    """Set the axis labels, ticks and grid. ``many`` means that runs have several samples each."""
     from matplotlib.ticker import AutoLocator, MaxNLocator
 
     ax.set_xlabel(label_of(x), fontsize=look.label)
@@ -232,13 +249,13 @@ def _method(kind: str, percentiles: list[float | None], rows: pd.DataFrame) -> s
 
 
 def _counts(drawn: list[Curve], kind: str) -> str:
-    """How many runs a point has, and how many samples a run."""
+    """Return the caption's sample size text: the runs per point and, if there are several, the samples per run."""
     runs = [
         len(each) if kind == "cdf" else sum(map(bool, map(present, each)))
         for line in drawn
         for each in line.runs.values()
     ]
-    samples = [len(found) for line in drawn for each in line.runs.values() for run in each if (found := present(run))]
+    samples = [len(values) for line in drawn for each in line.runs.values() for run in each if (values := present(run))]
     text = f"n = {_range([count for count in runs if count])}"
     return text if max(samples) == 1 else f"{text} runs with {_range(samples)} samples each"
 
@@ -251,13 +268,13 @@ def _caption(ax: Axes, words: list[str], look: Look, interrupted: list[str]) -> 
     caption = ", ".join(words)
     if hasattr(ax, "caption"):
         ax.caption = f"{caption[0].upper()}{caption[1:]}."
-    title = caption if look is PAGE else ", ".join(interrupted)  # a paper has the rest in its caption
-    wide = int(look.width * 72 / (0.58 * look.tick))  # letters in a line
+    title = caption if look is PAGE else ", ".join(interrupted)  # in a paper, the rest goes into the figure's caption
+    wide = int(look.width * 72 / (0.58 * look.tick))  # characters per line
     ax.set_title("\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=ink_of(ax)[1])
 
 
 def _legend(ax: Axes, look: Look) -> None:
-    """Beside the data; above them where the page is narrow."""
+    """Add the legend to the right of the plot, or above it for a narrow single-column plot."""
     if look is PAGE:
         ax.legend(fontsize=look.tick, frameon=False, loc="upper left", bbox_to_anchor=(1.0, 1.0))
     else:

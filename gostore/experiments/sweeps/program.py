@@ -1,8 +1,9 @@
-"""``gostore experiment run FILE``: sweeps from a file, for a batch system, a Makefile or a colleague.
+"""Run the sweeps defined in a file, for example from a batch job or a Makefile (``gostore experiment run FILE``).
 
-A Python file is run as a script; every ``gs.sweep`` in it counts. A TOML file names a function and its settings::
+A Python file is run as a script, and every ``gs.sweep`` call in it is included. A TOML file names a function and its
+settings::
 
-    function = "reads.py:reads"      # a file beside this one, or an importable module, and a function in it
+    function = "reads.py:reads"      # a file next to this one, or an importable module, and a function in it
     seeds = 20
     file = "reads.jsonl"             # relative to this file, as are all paths
 
@@ -10,7 +11,7 @@ A Python file is run as a script; every ``gs.sweep`` in it counts. A TOML file n
     nodes = [3, 5, 9]
     loss = [0, 0.1]
 
-    [plot]                           # optional: x, y, by, kind, width, and where to write the figure
+    [plot]                           # optional: x, y, by, kind, width, and where to write the plot
     x = "nodes"
     y = "messages"
     output = "reads.svg"
@@ -34,14 +35,15 @@ from gostore.experiments.sweeps.plot import plot
 
 KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "settings", "plot")
 ERRORS_MAX: Final = 5
-"""Different errors that are listed."""
+"""Maximum number of distinct errors listed in the summary of an experiment file's run."""
 PLOT_KEYS: Final = ("x", "y", "by", "kind", "width", "output")
 
 
 def run_file(path: Path) -> dict[str, Any]:
-    """Run the sweeps of a file; the figures ``rows``, ``failed``, ``interrupted`` and ``wall_s``.
+    """Run the sweeps in a Python or TOML file, and return a summary.
 
-    Raises :class:`BadRequest` and :class:`ConfigError` that name what is wrong in the file.
+    The summary has ``rows``, ``failed``, ``interrupted``, ``wall_s`` and, if rows failed, ``errors``. Raises
+    :class:`BadRequest` or :class:`ConfigError` for an invalid file.
     """
     begin = time.perf_counter()
     tables: list[Any] = []
@@ -56,35 +58,35 @@ def run_file(path: Path) -> dict[str, Any]:
         raise BadRequest(f"{path}: it does not call gs.sweep")
     failed = sum(int((table["error"] != "").sum()) for table in tables)
     interrupted = any(not table.attrs["complete"] for table in tables)
-    figures = {
+    summary = {
         "rows": sum(map(len, tables)),
         "failed": failed,
         "interrupted": interrupted,
         "wall_s": round(time.perf_counter() - begin, 3),
     }
-    return figures | ({"errors": _errors(tables)} if failed else {})
+    return summary | ({"errors": _errors(tables)} if failed else {})
 
 
 def _errors(tables: list[Any]) -> list[str]:
-    """Each different error once, the most frequent first: ``12 x FileNotFoundError: ... (first: seed 1)``."""
-    seen: dict[str, list[Any]] = {}
+    """Summarize the distinct errors of failed rows, most frequent first: ``12 x KeyError: ... (first with seed 1)``."""
+    seeds_by_error: dict[str, list[Any]] = {}
     for table in tables:
         for _, row in table[table["error"] != ""].iterrows():
-            seen.setdefault(str(row["error"]).strip(), []).append(row["seed"])
-    common = sorted(seen.items(), key=lambda item: -len(item[1]))
+            seeds_by_error.setdefault(str(row["error"]).strip(), []).append(row["seed"])
+    common = sorted(seeds_by_error.items(), key=lambda item: -len(item[1]))
     return [f"{len(seeds)} x {error} (first with seed {seeds[0]})" for error, seeds in common[:ERRORS_MAX]]
 
 
 @contextlib.contextmanager
 def _in_folder(path: Path) -> Iterator[None]:
-    """Work where the file is, which also finds the modules beside it."""
-    folder, known = str(path.resolve().parent), sys.path.copy()
+    """Temporarily make the folder of ``path`` the working directory and the first entry of ``sys.path``."""
+    folder, saved_path = str(path.resolve().parent), sys.path.copy()
     sys.path.insert(0, folder)
     try:
         with contextlib.chdir(folder):
             yield
     finally:
-        sys.path[:] = known
+        sys.path[:] = saved_path
 
 
 def _run_toml(path: Path) -> None:
@@ -97,7 +99,7 @@ def _run_toml(path: Path) -> None:
     settings, figure = values.pop("settings", {}), values.pop("plot", None)
     if not isinstance(settings, dict):
         raise ConfigError(f"{path}: settings = {settings!r}: expected a table")
-    if figure is not None:  # before the rows, which may take days
+    if figure is not None:  # validate it before computing the rows, which may take days
         _known(path, "plot.", figure, PLOT_KEYS)
         output = Path(figure.pop("output", f"{path.stem}.svg"))
         output.parent.mkdir(parents=True, exist_ok=True)
@@ -130,14 +132,14 @@ def _function(path: Path, name: Any) -> Callable[..., Any]:
             raise ConfigError(f"{path}: function = {name!r}: there is no file {file.resolve()}")
         module = file.stem
         if (folder := str(file.resolve().parent)) != sys.path[0]:
-            sys.path.insert(0, folder)  # for the processes of the sweep, too
+            sys.path.insert(0, folder)  # the sweep's worker processes need it too
     try:
-        found = importlib.import_module(module)
+        imported = importlib.import_module(module)
     except ImportError as error:
         raise ConfigError(f"{path}: function = {name!r}: {error}") from None
-    if file.suffix == ".py" and Path(getattr(found, "__file__", None) or "").resolve() != file.resolve():
+    if file.suffix == ".py" and Path(getattr(imported, "__file__", None) or "").resolve() != file.resolve():
         raise ConfigError(f"{path}: function = {name!r}: {module} has the name of another module; rename the file")
-    function = getattr(found, attribute, None)
+    function = getattr(imported, attribute, None)
     if not callable(function):
         raise ConfigError(f"{path}: function = {name!r}: {module} has no function {attribute}")
     return function  # type: ignore[no-any-return]

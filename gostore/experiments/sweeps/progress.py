@@ -1,4 +1,4 @@
-"""A progress bar where a person watches: on a terminal and in a notebook, one line, nowhere else."""
+"""A one-line progress bar for sweeps, which by default appears only in a terminal or a notebook."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from gostore.system.watched import StatusLine, is_notebook, is_watched
 
 
 class Progress:
-    """``shown``: None for "where a person watches"."""
+    """A context manager that shows how many of a sweep's rows are done and how many have failed.
+
+    If ``shown`` is None, the bar appears only in an interactive terminal or a notebook.
+    """
 
     def __init__(self, total: int, done: int, *, shown: bool | None) -> None:
         self._total, self._done, self._failed = total, done, 0

@@ -1,12 +1,12 @@
-"""``gostore reproduce NAME``: a published figure, computed anew.
+"""Rerun a bundled study that reproduces a figure from a published paper (``gostore reproduce NAME``).
 
-A study is a notebook that ships with GoStore. Its metadata name it::
+A study is a notebook that ships with GoStore and declares itself in its metadata::
 
     {"gostore": {"study": "raft-elections", "trials": 1000, "figure": "..."}}
 
-The command runs the cells with the tag ``study`` as one program. The first of them sets ``trials``, a small number for
-the notebook, and ``file``; the command replaces both. The program leaves ``comparison`` (of ``gs.compare``) and
-``axes`` (of ``gs.plot``). The cell with the tag ``fitted`` says what the paper leaves open.
+The command runs the cells tagged ``study`` as one program. The first of them sets ``trials`` (to a small number, for
+interactive use) and ``file``; the command overrides both. The program must define ``comparison`` (from ``gs.compare``)
+and ``axes`` (from ``gs.plot``). The cell tagged ``fitted`` lists the parameters that the paper leaves unspecified.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ from gostore.viz.saving import checked
 
 @dataclass(frozen=True, slots=True)
 class Study:
-    """``trials``: of each setting, for the whole reproduction. ``figure``: which published one it is."""
+    """A bundled notebook that reproduces a figure from a published paper.
+
+    ``trials`` is the number of runs per setting in a full reproduction. ``figure`` identifies the published figure.
+    """
 
     name: str
     trials: int
@@ -41,24 +44,24 @@ class Study:
 
     @property
     def fitted(self) -> str:
-        """What the paper leaves open, and what the study takes instead."""
+        """The notebook's text on the parameters that the paper leaves unspecified, and the values chosen for them."""
         return "\n".join(self.cells("fitted"))
 
     def program(self, **parameters: Any) -> str:
-        """The study as a script, with these parameters instead of the notebook's."""
+        """Return the study's cells as one Python script, in which ``parameters`` override the notebook's values."""
         first, *others = self.cells("study")
         changes = "".join(f"{name} = {value!r}\n" for name, value in parameters.items())
         return "\n\n".join([first, changes, *others])
 
 
 def studies() -> dict[str, Study]:
-    """Name -> study, in the order of their notebooks."""
-    found = {}
+    """Return all bundled studies by name, in the order of their notebooks."""
+    by_name = {}
     for notebook in sorted(materials.folder("notebooks").glob("*.ipynb")):
         about = json.loads(notebook.read_text(encoding="utf-8"))["metadata"].get("gostore")
         if about is not None:
-            found[about["study"]] = Study(about["study"], about["trials"], about["figure"], notebook)
-    return found
+            by_name[about["study"]] = Study(about["study"], about["trials"], about["figure"], notebook)
+    return by_name
 
 
 def study_of(name: str) -> Study:
@@ -76,14 +79,14 @@ def _check_place(output: Path) -> None:
 
 
 def reproduce(study: Study, output: Path, *, trials: int | None = None, file: Path | None = None) -> dict[str, Any]:
-    """Run a study and write its figure.
+    """Run a study, save its plot to ``output``, and return a summary.
 
-    ``file``: keeps the rows, so that an interrupted run can go on. Raises ``KeyboardInterrupt`` if a person has
-    interrupted the run before there was anything to compare, and :class:`BadRequest` before the run for an ``output``
-    that cannot be written.
+    ``file`` stores the finished rows, so that an interrupted run can resume. Raises ``KeyboardInterrupt`` if the user
+    interrupts the run before there is anything to compare. Raises :class:`BadRequest`, before the run starts, if
+    ``output`` cannot be written.
 
-    Returns the figures of the command: ``comparison`` (rows with the published and the own figures), ``agree`` and
-    ``compared`` (of those with enough runs to tell), ``rows``, ``failed``, ``complete``, ``wall_s``.
+    The summary has ``comparison`` (rows with the published and reproduced values), ``compared`` (how many of them have
+    enough runs to decide), ``agree`` (how many of those agree), ``rows``, ``failed``, ``complete`` and ``wall_s``.
     """
     import matplotlib as mpl
 
@@ -91,19 +94,19 @@ def reproduce(study: Study, output: Path, *, trials: int | None = None, file: Pa
     _check_place(output)
     begin = time.perf_counter()
     tables: list[Any] = []
-    kept = None if file is None else str(file.resolve())
+    rows_file = None if file is None else str(file.resolve())
     with tempfile.TemporaryDirectory() as folder:
         script = Path(folder) / f"{study.name.replace('-', '_')}.py"
-        script.write_text(study.program(trials=trials or study.trials, file=kept), encoding="utf-8")
+        script.write_text(study.program(trials=trials or study.trials, file=rows_file), encoding="utf-8")
         with run.collecting(tables):
             try:
-                made = runpy.run_path(str(script), run_name="__main__")
+                namespace = runpy.run_path(str(script), run_name="__main__")
             except BadRequest:
                 if all(table.attrs["complete"] for table in tables):
                     raise
-                raise KeyboardInterrupt from None  # before there was anything to draw
-    made["axes"].save(output)
-    comparison = made["comparison"]
+                raise KeyboardInterrupt from None  # interrupted before there was anything to plot
+    namespace["axes"].save(output)
+    comparison = namespace["comparison"]
     enough = comparison[comparison["low"] > -math.inf]
     return {
         "study": study.name,

@@ -1,7 +1,7 @@
-"""``gs.sweep`` runs a function for many settings and seeds and returns a table.
+"""Run a function for many settings and seeds, and return the results as a table (``gs.sweep``).
 
-All combinations of settings use the *same* seeds, so that their results can be compared in pairs: the random events of
-the network are the same for each of them.
+All combinations of settings use the *same* seeds (common random numbers). The network's random events are then the same
+for each combination, so their results can be compared pairwise.
 """
 
 from __future__ import annotations
@@ -42,21 +42,21 @@ if TYPE_CHECKING:
     import pandas as pd
 
 ROWS_MAX: Final = 10_000_000
-"""More rows are surely a mistake in the settings."""
+"""Maximum number of rows in a sweep. A larger sweep almost certainly comes from an error in its settings."""
 
 PREFIX: Final = TokenKind.SWEEP_ROW.value
 
 TOKEN_SIZE_BYTES_MAX: Final = 64 << 20
-"""Unpacked. A setting may be a long list."""
+"""Maximum decompressed size of a sweep row's token. It is large because a setting may be a long list."""
 
 CHECKED: Final = 3
-"""Rows that are computed twice, to see whether the function depends on more than its seed; in a small sweep one."""
+"""Number of rows that a sweep computes twice to detect a nondeterministic function. A small sweep repeats only one."""
 
 CHECKED_FROM: Final = 10
-"""Rows; in a smaller sweep the check would cost too much."""
+"""Minimum number of rows to compute for the determinism check to run. In a smaller sweep it would cost too much."""
 
 RESERVED: Final = ("error", "token", "source", "version", "cpu_s")
-"""Columns that every table has, beside ``seed``."""
+"""Names of the columns that every sweep table has in addition to ``seed``. Settings and results cannot use them."""
 
 
 def sweep(
@@ -71,25 +71,28 @@ def sweep(
     allow_failures: bool = False,
     **settings: Any,
 ) -> pd.DataFrame:
-    """Call ``function(seed=..., **settings)`` for every combination of settings and seeds. Returns a DataFrame.
+    """Call ``function(seed=..., **settings)`` for every combination of settings and seeds, and return a DataFrame.
 
         table = gs.sweep(measure, nodes=[3, 5, 7], loss=[0.0, 0.1], seeds=20)
 
-    Each call is one row. The function returns a single value (column ``value``) or a dictionary of plain values (one
-    column each). A value may be a list of many measurements of this run; ``gs.plot`` and ``gs.compare`` know what to do
-    with it. A list, tuple, range or array of settings is varied; any other value is constant. To pass a list as a
-    constant, write ``[[1, 2]]``. ``seeds``: their number, counted from 1, or the seeds themselves.
+    Each call produces one row. The function returns a single value (the column ``value``) or a dictionary of
+    JSON-serializable values (one column each). A value may be a list of many measurements from the run, which
+    ``gs.plot`` and ``gs.compare`` treat as its samples. A setting given as a list, tuple, range or array is varied; any
+    other value is constant. To pass a list as a constant, write ``[[1, 2]]``.
 
-    ``file``: stores every finished row; a repeated call runs only the missing ones. ``jobs``: number of processes, by
-    default one per processor. ``client``: a ``dask.distributed.Client`` whose workers run the calls instead.
-    ``timeout_s``: time limit for one row. ``progress``: show a progress bar; by default in a notebook or a terminal.
+    - ``seeds``: the number of seeds, counting from 1, or the seeds themselves.
+    - ``file``: a file that stores every finished row, so that a repeated call runs only the missing ones.
+    - ``jobs``: the number of processes, by default one per CPU.
+    - ``client``: a ``dask.distributed.Client`` whose workers run the calls instead.
+    - ``timeout_s``: the time limit for one row.
+    - ``progress``: whether to show a progress bar, by default only in a notebook or a terminal.
 
-    A call that fails gives a row with its ``error``; ``gs.rerun(function, row)`` repeats it in this process. It also
-    fails if an error of the user's class has ended a node of its clusters. ``allow_failures=True`` keeps the results of
-    such calls; the column ``node_failures`` then says what happened. An
-    interrupt (Ctrl-C, or the stop button of a notebook) ends the sweep and returns the finished rows, which have the
-    column ``interrupted`` then. Raises
-    :class:`BadRequest` and :class:`ConfigError` for invalid arguments.
+    A call that fails produces a row with its ``error``, and ``gs.rerun(function, row)`` repeats it in this process. A
+    call also fails if an error in a user-defined class stops a node of its clusters. ``allow_failures=True`` keeps the
+    results of such calls, and describes the failures in the column ``node_failures``.
+
+    An interrupt (Ctrl-C, or a notebook's stop button) stops the sweep and returns the finished rows with an extra
+    column ``interrupted``. Raises :class:`BadRequest` or :class:`ConfigError` for invalid arguments.
     """
     pandas = _pandas()
     plan = _Plan(function, settings, _seeds(own_number(seeds)))
@@ -98,18 +101,20 @@ def sweep(
         raise ConfigError(f"jobs = {jobs!r}: expected a number of processes, 1 or more")
     with Records(file) as records:
         records.take_over(plan.keys, plan.whole, plan.sources)
-        over = any(not table.attrs["complete"] for tables in _collected for table in tables)
-        todo = [job for job in plan.jobs() if plan.keys[job.number] not in records.rows and not over]
+        already_interrupted = any(not table.attrs["complete"] for tables in _collected for table in tables)
+        todo = [job for job in plan.jobs() if plan.keys[job.number] not in records.rows and not already_interrupted]
         outcomes = _outcomes(plan.parcel, todo + _doubles(todo), jobs, client, timeout_s)
         bar = Progress(len(plan.keys), len(plan.keys) - len(todo), shown=progress)
-        lost, again, interrupted = _gather(plan, records, outcomes, bar, allow_failures=allow_failures)
+        lost, second_results, interrupted = _gather(plan, records, outcomes, bar, allow_failures=allow_failures)
         rows = [row for key in plan.keys if (row := records.rows.get(key) or lost.get(key)) is not None]
-        unseeded = _differences(again, {number: records.rows.get(plan.keys[number]) for number in again})
-    if interrupted or (over and len(rows) < len(plan.keys)):
+        unseeded = _differences(
+            second_results, {number: records.rows.get(plan.keys[number]) for number in second_results}
+        )
+    if interrupted or (already_interrupted and len(rows) < len(plan.keys)):
         interrupted = True
         warnings.warn(
-            f"the sweep was interrupted: {len(rows)} of {len(plan.keys)} rows are there"
-            + ("; call it again to go on" if file is not None else "; with file=... the next call would go on"),
+            f"the sweep was interrupted: {len(rows)} of {len(plan.keys)} rows are finished"
+            + ("; call it again to resume" if file is not None else "; with file=... the next call would resume"),
             stacklevel=2,
         )
     if unseeded:
@@ -121,7 +126,7 @@ def sweep(
     if others := _other_versions(rows):
         warnings.warn(
             f"{file} has rows of other versions of GoStore or Python, which are in this table: {others}. This is "
-            f"{_version()}. If the difference may matter, compute all rows anew in another file",
+            f"{_version()}. If the difference may matter, recompute all rows with another file",
             stacklevel=2,
         )
     table = _table(pandas, rows, list(settings), allow_failures=allow_failures)
@@ -134,12 +139,14 @@ def sweep(
 
 
 _collected: list[list[Any]] = []
-"""Receives the tables of a script's sweeps; see :func:`collecting`. An interrupt of one sweep ends them all."""
+"""The lists that active :func:`collecting` blocks fill with sweep tables. Within a block, one interrupt stops all
+sweeps.
+"""
 
 
 @contextlib.contextmanager
 def collecting(tables: list[Any]) -> Iterator[None]:
-    """Append the tables of all sweeps that end inside this block to ``tables``."""
+    """Append the table of every sweep that finishes inside this block to ``tables``."""
     _collected.append(tables)
     try:
         yield
@@ -148,7 +155,7 @@ def collecting(tables: list[Any]) -> Iterator[None]:
 
 
 class _Plan:
-    """The rows that a sweep should have. ``keys``: their identities, in the order of the table."""
+    """The plan of a sweep: one row per combination of settings and seed. ``keys`` holds the row IDs in order."""
 
     def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequence[int]) -> None:
         columns = _columns(settings)
@@ -162,13 +169,14 @@ class _Plan:
         self.parcel = packed(function, self.whole.used, self.whole.cells)
         self._packed = [pickled(combination, "a setting") for combination in combinations]
         self._labels = [{name: _label(value) for name, value in combination.items()} for combination in combinations]
-        self._rows = [(place, seed) for place in range(len(combinations)) for seed in seeds]
-        own = _sources(function, combinations)
-        self.sources = [own[place] for place, _ in self._rows]
-        """Of each row: another class in the settings leaves the rows of the others as they are."""
+        self._rows = [(index, seed) for index in range(len(combinations)) for seed in seeds]
+        sources = _sources(function, combinations)
+        self.sources = [sources[index] for index, _ in self._rows]
+        """The code fingerprint of each row, so that changing one class in the settings invalidates only its own rows.
+        """
         self.keys = [
-            key_of(self._labels[place], seed, source.digest)
-            for (place, seed), source in zip(self._rows, self.sources, strict=True)
+            key_of(self._labels[index], seed, source.digest)
+            for (index, seed), source in zip(self._rows, self.sources, strict=True)
         ]
         if len({key[:2] for key in self.keys}) < len(self.keys):
             raise BadRequest(
@@ -177,17 +185,17 @@ class _Plan:
             )
 
     def jobs(self) -> list[Job]:
-        return [Job(number, self._packed[place], seed) for number, (place, seed) in enumerate(self._rows)]
+        return [Job(number, self._packed[index], seed) for number, (index, seed) in enumerate(self._rows)]
 
     def check_names(self, values: Mapping[str, Any]) -> None:
-        """Raises :class:`BadRequest` for values that would be columns which the table has already."""
+        """Raise :class:`BadRequest` if a name in the function's result clashes with an existing column."""
         taken = {*self._labels[0], "seed", *RESERVED, NODE_FAILURES}
         if clash := next((name for name in values if name in taken), ""):
             raise BadRequest(f"the function returns {clash!r}, which is a column already; call it something else")
 
     def row(self, number: int, outcome: Outcome) -> Row:
-        place, seed = self._rows[number]
-        settings, source = self._labels[place], self.sources[number].digest
+        index, seed = self._rows[number]
+        settings, source = self._labels[index], self.sources[number].digest
         return {
             "settings": settings, "seed": seed, "source": source, "values": outcome["values"],
             "error": outcome["error"], "token": _token(self.name, settings, seed, source),
@@ -197,13 +205,13 @@ class _Plan:
 
 
 def _sources(function: Callable[..., Any], combinations: Iterable[Mapping[str, Any]]) -> list[Source]:
-    """Of the function with the classes and functions in each combination of settings."""
-    found: dict[tuple[int, ...], Source] = {}
+    """Return a code fingerprint per combination of settings, covering ``function`` and any code in the settings."""
+    cache: dict[tuple[int, ...], Source] = {}
     codes = [list(filter(_is_code, combination.values())) for combination in combinations]
     for code in codes:
-        if (key := tuple(map(id, code))) not in found:
-            found[key] = source_of(function, *code)
-    return [found[tuple(map(id, code))] for code in codes]
+        if (key := tuple(map(id, code))) not in cache:
+            cache[key] = source_of(function, *code)
+    return [cache[tuple(map(id, code))] for code in codes]
 
 
 def _gather(
@@ -214,27 +222,30 @@ def _gather(
     *,
     allow_failures: bool,
 ) -> tuple[dict[Key, Row], dict[int, Outcome], bool]:
-    """Record the rows as they come. Returns those that another try may compute, which no file keeps; the second results
-    of rows that were run twice; and whether a person interrupted the sweep."""
+    """Record the outcomes of a sweep's jobs as they arrive, and advance the progress bar.
+
+    Returns the rows whose job was lost (not saved, because a retry may succeed), the second results of rows that were
+    run twice, and whether the user interrupted the sweep.
+    """
     lost: dict[Key, Row] = {}
-    again: dict[int, Outcome] = {}
+    second_results: dict[int, Outcome] = {}
     with bar:
         try:
-            for job, found in outcomes:
-                outcome = _without_values(found) if isinstance(found, Lost) else found
+            for job, result in outcomes:
+                outcome = _without_values(result) if isinstance(result, Lost) else result
                 plan.check_names(outcome["values"])
                 if job.number < 0:
-                    again[-1 - job.number] = outcome
-                elif isinstance(found, Lost):
+                    second_results[-1 - job.number] = outcome
+                elif isinstance(result, Lost):
                     lost[plan.keys[job.number]] = plan.row(job.number, outcome)
                 else:
                     records.add([plan.row(job.number, outcome)])
                 bar.step(failed=bool(_error_of(outcome, allow_failures=allow_failures)))
         except KeyboardInterrupt:
-            return lost, again, True
+            return lost, second_results, True
         finally:
             outcomes.close()
-    return lost, again, False
+    return lost, second_results, False
 
 
 def _without_values(lost: Lost) -> Outcome:
@@ -242,10 +253,11 @@ def _without_values(lost: Lost) -> Outcome:
 
 
 def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
-    """Repeat the call of one row in this process; return its result or raise its exception.
+    """Repeat the call of one sweep row in this process, and return its result or raise its exception.
 
-    ``row``: the row (``table.loc[3]``) or its token. ``settings``: values that the token only names, such as classes.
-    Raises :class:`BadRequest` if the function is not the one that created the row.
+    ``row`` is the row (``table.loc[3]``) or its token. ``settings`` supplies the values that the token holds only by
+    name, such as classes. Raises :class:`BadRequest` if one of these is missing or the token is invalid. Warns if the
+    function has changed since the row was computed.
     """
     text = row if isinstance(row, str) else row["token"]
     name, labels, seed, source = _parse(str(text))
@@ -273,7 +285,10 @@ _SEEDS: Final = re.compile(r"\s*(\d{1,100})\s*(?:(?:-|\.\.)\s*(\d{1,100})\s*)?")
 
 
 def _seeds_in(text: str) -> Iterable[int]:
-    """``"20"``: so many, as the number; ``"5-9"`` and ``"3, 7, 20-25"``: these. Raises ``ValueError``."""
+    """Parse a seed specification: ``"20"`` means seeds 1 to 20; ``"5-9"`` and ``"3, 7, 20-25"`` list the seeds.
+
+    Raises ``ValueError``.
+    """
     if text.strip().isdecimal():
         return range(1, int(text) + 1)
     parts = [_SEEDS.fullmatch(part) for part in text.split(",")]
@@ -287,7 +302,7 @@ def _seeds(seeds: int | str | Iterable[int]) -> list[int]:
     if isinstance(seeds, int) and not isinstance(seeds, bool):
         if seeds > ROWS_MAX:
             raise ConfigError(
-                f"seeds = {seeds:,}: this is their number, at most {ROWS_MAX:,}; one seed is seeds=[{seeds}]"
+                f"seeds = {seeds:,}: the number of seeds is at most {ROWS_MAX:,}; for one seed, write seeds=[{seeds}]"
             )
         chosen = list(range(1, seeds + 1))
     else:
@@ -303,27 +318,27 @@ def _seeds(seeds: int | str | Iterable[int]) -> list[int]:
 
 
 def _check_arguments(function: Callable[..., Any], settings: Mapping[str, Any]) -> None:
-    """Every row would fail with the same ``TypeError`` otherwise."""
+    """Raise :class:`ConfigError` if ``function`` does not accept the settings, instead of letting every row fail."""
     try:
         signature = inspect.signature(function)
-    except (TypeError, ValueError):  # built in, and says nothing of itself
+    except (TypeError, ValueError):  # a built-in function without a signature
         return
-    own = set(inspect.signature(sweep).parameters) - {"function", "settings", "seeds"}
-    clash = [name for name in signature.parameters if name in own and name not in settings]
+    sweep_parameters = set(inspect.signature(sweep).parameters) - {"function", "settings", "seeds"}
+    clash = [name for name in signature.parameters if name in sweep_parameters and name not in settings]
     if clash:
         raise ConfigError(f"the function takes {clash[0]!r}, an argument of gs.sweep itself: call it something else")
     try:
         signature.bind(seed=0, **settings)
     except TypeError as error:
-        name, given = (
+        name, arguments = (
             getattr(function, "__name__", "function"),
             ", ".join(f"{name}=..." for name in ("seed", *settings)),
         )
-        raise ConfigError(f"{name}{signature} is called as {name}({given}): {error}") from None
+        raise ConfigError(f"{name}{signature} is called as {name}({arguments}): {error}") from None
 
 
 def _columns(settings: Mapping[str, Any]) -> dict[str, list[Any]]:
-    """The values of each setting."""
+    """Return the list of values to sweep for each setting. Raises :class:`ConfigError` for an invalid setting."""
     taken = [name for name in settings if name in RESERVED]
     if taken:
         raise ConfigError(f"{taken[0]}: every table has a column of this name; call the setting something else")
@@ -332,7 +347,7 @@ def _columns(settings: Mapping[str, Any]) -> dict[str, list[Any]]:
         values = list(value) if _is_swept(value) else [value]
         if not values:
             raise ConfigError(f"{name} = {value!r}: expected at least one value")
-        columns[name] = list(map(own_number, values))  # as `rerun` has them
+        columns[name] = list(map(own_number, values))  # use the same number types as `rerun`
     return columns
 
 
@@ -343,15 +358,15 @@ def _is_swept(value: Any) -> bool:
 
 
 def _is_code(value: Any) -> bool:
-    """Whether a setting is or holds what its label does not tell: functions, classes and objects of the user's."""
+    """Return whether a setting is or contains code that needs a fingerprint: a callable or a user-defined object."""
     if isinstance(value, list | tuple | dict):
         return any(map(_is_code, value.values() if isinstance(value, dict) else value))
-    home = type(value).__module__
-    return callable(value) or home == "__main__" or is_own(home)
+    module_name = type(value).__module__
+    return callable(value) or module_name == "__main__" or is_own(module_name)
 
 
 def _label(value: Any) -> Any:
-    """A setting as a row shows it: a plain value as it is, a class or function by its name."""
+    """Return a setting's value as the table shows it: literals unchanged, and a class or function as ``<name>``."""
     convert = getattr(value, "tolist", None)
     if convert is not None and type(value).__module__ == "numpy":
         return convert()
@@ -365,14 +380,14 @@ def _label(value: Any) -> Any:
 
 
 def _is_name(label: Any) -> bool:
-    """Whether it names what a row cannot hold."""
+    """Return whether a label is or contains a ``<name>`` placeholder for a value that the row cannot store."""
     if isinstance(label, list | dict):
         return any(map(_is_name, label.values() if isinstance(label, dict) else label))
     return isinstance(label, str) and label.startswith("<")
 
 
 def _doubles(todo: Sequence[Job]) -> list[Job]:
-    """A few rows again, numbered from -1 down."""
+    """Return duplicates of a few jobs for the determinism check. The duplicate of job n has the number -1 - n."""
     if len(todo) < CHECKED_FROM:
         return []
     step = max(1, (len(todo) - 1) // (CHECKED - 1)) if len(todo) >= CHECKED_FROM * CHECKED else len(todo)
@@ -380,18 +395,18 @@ def _doubles(todo: Sequence[Job]) -> list[Job]:
 
 
 def _differences(again: Mapping[int, Outcome], rows: Mapping[int, Row | None]) -> list[str]:
-    """The columns that differ between two runs of the same row."""
-    found: dict[str, None] = {}
+    """Return the names of the columns whose values differ between two runs of the same row."""
+    columns: dict[str, None] = {}
     for number, outcome in again.items():
         row = rows[number]
         if row is None or outcome["error"] or row["error"]:
             continue
         names = dict.fromkeys([*row["values"], *outcome["values"]])
-        # As text, for a value that is not a number is not equal to itself.
-        found.update(
+        # Compare the reprs, because NaN is not equal to itself.
+        columns.update(
             {name: None for name in names if repr(row["values"].get(name)) != repr(outcome["values"].get(name))}
         )
-    return list(found)
+    return list(columns)
 
 
 def _outcomes(
@@ -411,15 +426,15 @@ def _version() -> str:
 
 
 def _other_versions(rows: Iterable[Row]) -> str:
-    """Versions of GoStore and Python that differ from this one, with the number of their rows."""
+    """Describe the versions of GoStore and Python, other than the current ones, that computed rows, with row counts."""
     here = _version()
-    found: Counter[str] = Counter()
+    counts: Counter[str] = Counter()
     for version, count in Counter(str(row["version"]) for row in rows).items():
         ours = version.partition(",")[0] == here.partition(",")[0]
         python = "" if python_of(version) == python_of(here) else python_of(version)
-        found[" and ".join(filter(None, ("" if ours else version.partition(",")[0], python)))] += count
-    del found[""]
-    return ", ".join(f"{version} ({count:,} rows)" for version, count in found.items())
+        counts[" and ".join(filter(None, ("" if ours else version.partition(",")[0], python)))] += count
+    del counts[""]
+    return ", ".join(f"{version} ({count:,} rows)" for version, count in counts.items())
 
 
 def _token(name: str, labels: Mapping[str, Any], seed: int, source: str) -> str:
@@ -427,7 +442,7 @@ def _token(name: str, labels: Mapping[str, Any], seed: int, source: str) -> str:
 
 
 def _pack_large(number: int) -> msgpack.ExtType:
-    """A number of more than 64 bits, such as a seed of ``secrets``."""
+    """Encode an integer of more than 64 bits, such as a seed from ``secrets``, as a msgpack extension."""
     return msgpack.ExtType(1, str(number).encode())
 
 
@@ -445,13 +460,20 @@ def _parse(text: str) -> tuple[str, dict[str, Any], int, str]:
 
 
 def _error_of(row: Mapping[str, Any], *, allow_failures: bool) -> str:
-    """Why a row has no results. Its file keeps them, and which nodes failed: that may be allowed later."""
+    """Return a row's error text, which includes its node failures unless they are allowed. Empty means success.
+
+    The results file stores values and node failures separately, because a later call may allow failures.
+    """
     failures = "" if allow_failures else row.get("failures", "")
     return "\n".join(filter(None, (row["error"], failures)))
 
 
 def _table(pandas: Any, rows: Sequence[Row], names: Sequence[str], *, allow_failures: bool) -> pd.DataFrame:
-    """Columns: settings, seed, values, error, token, version, source, cpu_s; ``node_failures`` if they are allowed."""
+    """Build the sweep's DataFrame from its rows.
+
+    The columns are the settings, ``seed``, the results, ``error``, ``node_failures`` (if allowed), ``token``,
+    ``source``, ``version`` and ``cpu_s``.
+    """
     results: dict[str, None] = {}
     for row in rows:
         results.update(dict.fromkeys(row["values"]))

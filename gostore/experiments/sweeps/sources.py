@@ -1,4 +1,4 @@
-"""Which code the rows of a sweep were made by, and which values of its modules."""
+"""The code fingerprint of a sweep's rows: the code that computes them, and the module variables that it uses."""
 
 from __future__ import annotations
 
@@ -16,25 +16,29 @@ from gostore.usercode.texts import module_text, texts_of_file
 
 
 def source_of(function: Callable[..., Any], *more: object) -> Source:
-    """All code that ``function`` and ``more`` use, with modules as the program has them, and so a sweep's processes.
+    """Return the fingerprint of all code that ``function`` and ``more`` use.
 
-    Their files may say something else: after ``settings.SIZE = 3``, or when they were edited and not loaded again.
+    It describes the modules as they are in this process, which is also how the sweep's workers see them. Their files
+    may differ, for example after ``settings.SIZE = 3`` or after an edit without a reload.
     """
     source = Source(function, *more)
     modules = [thing for thing in source.used if isinstance(thing, ModuleType) and is_own(thing.__name__)]
     named = assigned_by_program() if modules else set()
-    changed = {module.__name__: found for module in modules if (found := _changed(module, named))}
+    changed = {module.__name__: changes for module in modules if (changes := _changed(module, named))}
     return Source(function, *more, changed) if changed else source
 
 
 def _changed(module: ModuleType, named: Collection[str]) -> dict[str, Any]:
-    """Of what a call has made, such as a time, only what an assignment of the program names."""
+    """Return the ways in which a loaded module differs from its file: reassigned variables and outdated source.
+
+    A value computed by a call, such as a timestamp, counts only if the program assigns to its name (``named``).
+    """
     known = module_text(module)
     if known is None:
         return {}
     text, changes = known
-    given = given_in(ast.parse(text).body)
-    written = {name for name, expression in given.items() if value_of(expression, vars(module)) is not NOTHING}
-    made = {path: value for path, value in assigned_in_module(module, named).items() if path not in written}
-    edited = {} if text == next(texts_of_file(str(module.__file__)), text) else {"": text}  # and not loaded again
-    return edited | made | {name: value for name, value in changes.values.items() if name in written}
+    assignments = given_in(ast.parse(text).body)
+    written = {name for name, expression in assignments.items() if value_of(expression, vars(module)) is not NOTHING}
+    computed = {path: value for path, value in assigned_in_module(module, named).items() if path not in written}
+    edited = {} if text == next(texts_of_file(str(module.__file__)), text) else {"": text}  # edited but not reloaded
+    return edited | computed | {name: value for name, value in changes.values.items() if name in written}

@@ -1,4 +1,4 @@
-"""How the figures of sweeps look: sizes, and lines that can be told apart, on paper and on dark screens."""
+"""Styles for sweep plots: sizes, and distinguishable colours, markers and strokes for light and dark backgrounds."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 COLORS: Final = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#56B4E9", "#E69F00", "#000000")
-"""Okabe and Ito's colours, which colour-blind readers can tell apart; a marker goes with each."""
+"""The Okabe-Ito palette of line colours, which colour-blind readers can distinguish. Each line also gets a marker."""
 
 MARKERS: Final = "osD^vPX"
 
 STROKES: Final[tuple[Any, ...]] = ("-", "-.", ":", (0, (6, 1, 1, 1, 1, 1)))
-"""Of the first seven lines, the next seven, and so on. The theory is dashed."""
+"""The line styles for the first seven lines, the next seven, and so on. Dashed is reserved for theoretical curves."""
 
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """Sizes in points, widths in inches."""
+    """The dimensions of a plot: ``width`` and ``height`` in inches, and font, line and marker sizes in points."""
 
     width: float
     height: float
@@ -32,12 +32,14 @@ class Look:
 
 PAGE: Final = Look(7.0, 4.2, label=12, tick=11, line=1.8, marker=6, cap=4)
 COLUMN: Final = Look(3.33, 2.3, label=8, tick=7, line=1.1, marker=3.5, cap=2)
-"""One column of a page with two. Letters of 7 to 8 points, as most publishers ask, when the figure is not scaled."""
+"""The plot size for one column of a two-column paper. Unscaled, its fonts have the 7 to 8 points that publishers ask
+for.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Pen:
-    """How one line is drawn. Colour and marker together are unique among 49 lines."""
+    """The colour, marker and stroke of one line in a plot. Colour and marker together are unique among 49 lines."""
 
     color: str
     marker: str
@@ -57,13 +59,13 @@ class Pen:
 
     @property
     def theory(self) -> str:
-        """A tone that can be seen on the line that it explains: half as bright, or on dark paper half as dark."""
+        """The colour of this line's theoretical curve: half as bright, or half as dark on a dark background."""
         parts = [int(self.color[at : at + 2], 16) for at in (1, 3, 5)]
         return "#" + "".join(f"{(part + 255) // 2 if is_dark(self.paper) else part // 2:02x}" for part in parts)
 
 
 def pen_of(number: int, ax: Axes, look: Look) -> Pen:
-    """Of the line with this number, from 0 on."""
+    """Return the style for the line with the zero-based index ``number``, adapted to the background of ``ax``."""
     from matplotlib.colors import to_hex
 
     paper = to_hex(ax.get_facecolor())
@@ -80,7 +82,7 @@ def is_dark(paper: str) -> bool:
 
 
 def ink_of(ax: Axes) -> tuple[str, str]:
-    """(for what stands out, for what does not)."""
+    """Return the primary and the muted foreground colour for the background of ``ax``."""
     from matplotlib.colors import to_hex
 
     return ("#f2f2f2", "#b0b0b0") if is_dark(to_hex(ax.get_facecolor())) else ("#222222", "#555555")

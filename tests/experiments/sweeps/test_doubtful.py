@@ -251,7 +251,7 @@ def test_too_few_runs():
 def test_published_figures_are_rounded_and_found_by_their_value():
     table = sweep(lambda seed, loss: 1.74 + seed / 1e6, loss=[0.1 + 0.2, 0.5])
     assert list(gs.compare(table, "loss", "value", {0.3: 1.7, 0.5: "1.70"})["agrees"]) == [True, False]
-    with pytest.warns(UserWarning, match=r"no runs for these published figures: 0\.7"):
+    with pytest.warns(UserWarning, match=r"no runs for these published values: 0\.7"):
         gs.compare(table, "loss", "value", {0.3: 1.7, 0.7: 1.7})
 
 
@@ -290,5 +290,5 @@ def test_seeds_of_128_bits():
         warnings.simplefilter("error")
         table = sweep(told, seeds=[seed])
         assert table["value"][0] == gs.rerun(told, table.loc[0]) == str(seed)
-    with pytest.raises(gs.GoStoreError, match=r"one seed is seeds=\["):
+    with pytest.raises(gs.GoStoreError, match=r"for one seed, write seeds=\["):
         sweep(lambda seed: seed, seeds=seed)
