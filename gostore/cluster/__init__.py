@@ -1,4 +1,4 @@
-"""The cluster model: members, rings, views and their watchers. Pure code."""
+"""The data model of cluster membership: members, hash rings, views and their watchers. It performs no I/O."""
 
 from gostore.cluster.members import (
     GLOBAL_RING,

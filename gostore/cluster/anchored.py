@@ -1,9 +1,9 @@
-"""The placement of a classroom: whatever all students do at once, a majority of every key's copies stays.
+"""The placement for classroom clusters, which keeps a majority of each key's replicas on the instructor's nodes.
 
-Consistent hashing (:mod:`gostore.cluster.ring`) treats all nodes alike. In a class, most nodes are laptops that may be
-closed together. So the preference list takes only a minority of its nodes from the students, and the others are the
-*anchors*: the nodes that the teacher's notebook runs. Who is first in a list is decided by the ring alone, so every
-node has its share of the circle.
+Consistent hashing (:mod:`gostore.cluster.ring`) treats all nodes alike. In a class, however, most nodes are laptops
+that may all be closed at once. So only a minority of each preference list comes from the students' nodes. The rest are
+*anchors*: the nodes that the instructor's notebook runs. The ring alone decides which node is first in a list, so every
+node owns its share of the ring.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final
 from gostore.cluster.ring import HashRing
 
 ANCHOR: Final = r"n[0-9]+"
-"""Names of the anchors: those that a launcher gives."""
+"""The pattern of the names of anchors (the instructor's nodes). A launcher names its nodes n1, n2 and so on."""
 
 
 def is_anchor(name: str) -> bool:
@@ -23,7 +23,7 @@ def is_anchor(name: str) -> bool:
 
 
 class AnchoredRing(HashRing):
-    """A ring on which a majority of the copies of each key are on anchors, as long as enough of them are online."""
+    """A hash ring that places a majority of each key's replicas on the instructor's nodes, if enough are online."""
 
     def __init__(self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int) -> None:
         super().__init__(nodes, replicas, tokens_per_node)
@@ -33,22 +33,22 @@ class AnchoredRing(HashRing):
         holders = [owners[0] for owners in self._owners[:-1]]
 
         def walk(start: int) -> tuple[str, ...]:
-            found: list[str] = []
+            chosen: list[str] = []
             spare: list[str] = []
             guests = 0
             for name in (*holders[start:], *holders[:start]):
-                if name in found or name in spare:
+                if name in chosen or name in spare:
                     continue
                 if anchors[name]:
-                    found.append(name)
+                    chosen.append(name)
                 elif guests < guests_max:
                     guests += 1
-                    found.append(name)
+                    chosen.append(name)
                 else:
                     spare.append(name)
-                if len(found) == length:
-                    return tuple(found)
-            return (*found, *spare)[:length]
+                if len(chosen) == length:
+                    return tuple(chosen)
+            return (*chosen, *spare)[:length]
 
         if holders:
             lists = [walk(start) for start in range(len(holders))]

@@ -1,8 +1,8 @@
-"""Nodes as the cluster knows them: their states, the legal changes of state, and how two records of one node merge.
+"""Membership records: the states of a node, the legal transitions, and how two records of one node are merged.
 
-A node's *incarnation* counts its lives: it grows whenever the node starts again, and whenever it refutes that it is
-dead. Within one incarnation the state only moves forward, so that of two records of one node the newer is known
-without a clock: the higher incarnation wins, then the later state (:data:`PRECEDENCE`).
+A node's *incarnation* number increases whenever the node restarts, and whenever it refutes a report of its failure.
+Within one incarnation the state only moves forward. Two records of one node can therefore be ordered without a clock:
+the higher incarnation wins, then the later state (:data:`PRECEDENCE`).
 """
 
 from __future__ import annotations
@@ -19,26 +19,26 @@ GLOBAL_RING: Final = "global"
 MASTERS_RING: Final = "masters"
 
 WEIGHT_MAX: Final = 64.0
-"""A node may hold at most this many times the share of a node of weight 1; a bound on the tokens of one node."""
+"""The largest weight of a node, as a multiple of the normal share of the ring. It bounds a node's number of tokens."""
 
 
 class NodeState(StrEnum):
-    """What the cluster has decided about a node (a *suspicion* is no decision, and no state)."""
+    """The membership state that the cluster has decided for a node. A *suspicion* is not a decision, so not a state."""
 
     JOINING = "joining"
-    """Admitted for the first time (or after it had left); it has the state of the cluster and waits to be online."""
+    """The node was admitted for the first time, or after it had left. It has the view and waits to go online."""
     CONNECTING = "connecting"
-    """A member that was offline is back and waits to be online."""
+    """The node is a member that has returned after being offline. It waits to go online."""
     ONLINE = "online"
-    """On the rings: it owns keys."""
+    """The node is on the rings and owns keys."""
     DISCONNECTING = "disconnecting"
-    """It announced that it stops, keeps its data and will be back; it is off the rings and answers a little longer."""
+    """The node announced a temporary stop and keeps its data. It is off the rings but answers a little longer."""
     OFFLINE = "offline"
-    """Declared dead, or not yet back after a restart of the cluster. Its place is kept."""
+    """The node was declared dead, or has not yet returned after a restart of the cluster. It remains a member."""
     LEAVING = "leaving"
-    """It announced that it goes for good; it is off the rings and still gives away what it holds."""
+    """The node announced that it is leaving permanently. It is off the rings and is handing over its data."""
     LEFT = "left"
-    """Gone for good. Its name may join again, as a new node."""
+    """The node has left permanently. A new node may join under its name."""
 
 
 PRECEDENCE: Final[dict[NodeState, int]] = {
@@ -51,7 +51,7 @@ PRECEDENCE: Final[dict[NodeState, int]] = {
     NodeState.LEFT: 6,
 }
 
-# state -> the states that may follow it within the same incarnation.
+# Maps each state to the states that may follow it within the same incarnation.
 TRANSITIONS: Final[dict[NodeState, tuple[NodeState, ...]]] = {
     NodeState.JOINING: (NodeState.ONLINE, NodeState.OFFLINE, NodeState.LEAVING, NodeState.LEFT),
     NodeState.CONNECTING: (NodeState.ONLINE, NodeState.DISCONNECTING, NodeState.OFFLINE, NodeState.LEAVING),
@@ -62,14 +62,14 @@ TRANSITIONS: Final[dict[NodeState, tuple[NodeState, ...]]] = {
     NodeState.LEFT: (),
 }
 
-# With a higher incarnation a node is back: from any state but LEFT it was a member and connects, else it joins.
+# Maps a node's last state to the state in which its next incarnation begins: a member reconnects, others join.
 ENTRY: Final[dict[NodeState | None, NodeState]] = {
     None: NodeState.JOINING,
     NodeState.LEFT: NodeState.JOINING,
     **{state: NodeState.CONNECTING for state in NodeState if state is not NodeState.LEFT},
 }
 
-# Those that should answer a probe.
+# The states in which a node is expected to answer probes.
 LIVE: Final[tuple[NodeState, ...]] = (
     NodeState.JOINING,
     NodeState.CONNECTING,
@@ -83,34 +83,36 @@ WAITING: Final[tuple[NodeState, ...]] = (NodeState.JOINING, NodeState.CONNECTING
 REPLICAS_CACHED_MAX: Final = 4096
 
 MARKED: Final = "#"
-"""The mark of a data directory begins with it, and no node's name contains it."""
+"""The first character of a disk id, which identifies a data directory. Node names cannot contain it."""
 
 
 def replica_of(node: str, disk: str) -> str:
-    """The name of a node in the consensus groups: it changes when its data directory does.
+    """Return a node's replica name in the Raft groups: its node name followed by its disk id.
 
-    Who votes is bound to what it remembers. A node that lost its disk has the name it had, but is no member of any
-    group; the votes and entries that the groups expect are those of the former one. Directories of before this rule
-    have marks without ``#``: their replicas bear the name of the node alone, as their groups' logs say.
+    A voter's identity is tied to its persistent state. A node that lost its disk keeps its node name but gets a new
+    replica name. It is then not a member of any group, because it lacks the votes and log entries of the old replica.
+    Legacy data directories have disk ids without ``#``. Their replica name is the node name alone, as recorded in the
+    logs of their groups.
     """
     return node + disk if disk.startswith(MARKED) else node
 
 
 @lru_cache(maxsize=REPLICAS_CACHED_MAX)
 def node_of(replica: str) -> str:
-    """The node at which a replica is, or was."""
+    """Return the name of the node that hosts, or hosted, the replica with this name."""
     return replica.partition(MARKED)[0]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Member:
-    """One node as the cluster knows it.
+    """The membership record of one node.
 
-    ``rest_port``: 0 when it serves no REST. ``weight``: its share of the ring relative to a node of weight 1.
-    ``joined``: the epoch in which it was first admitted, its seniority: the order of the masters ring. ``disk``: the
-    mark of its data directory; with another one it is another replica (:func:`replica_of`), whatever it calls itself:
-    that one lacks what this one promised.
-    Raises ``ValueError`` for a weight or a number out of range.
+    ``rest_port`` is 0 if the node has no REST server. ``weight`` is its share of the ring relative to a node of weight
+    1. ``joined`` is the epoch in which it was first admitted; this seniority orders the masters. ``disk`` is the id of
+    its data directory. With a different disk id, a node of the same name is a different replica (:func:`replica_of`),
+    because it lacks the votes and log entries of this one.
+
+    Raises ``ValueError`` for a weight or another number that is out of range.
     """
 
     name: str
@@ -135,7 +137,7 @@ class Member:
 
     @property
     def replica(self) -> str:
-        """Its name in the consensus groups."""
+        """The member's replica name in the Raft groups: its node name followed by its disk id."""
         return replica_of(self.name, self.disk)
 
     @property
@@ -144,11 +146,11 @@ class Member:
 
     @property
     def live(self) -> bool:
-        """Whether it should answer a probe."""
+        """Whether the member is in a state in which it should answer probes."""
         return self.state in LIVE
 
     def to(self, state: NodeState, **changes: Any) -> Member:
-        """This member in another state; whether the change is legal is judged where it is merged."""
+        """Return a copy of this record in another state. The transition is validated only when the record is merged."""
         return replace(self, state=state, **changes)
 
     def to_wire(self) -> list[Any]:
@@ -166,7 +168,7 @@ class Member:
 
     @classmethod
     def from_wire(cls, wire: Any) -> Member:
-        """Raises ``ValueError`` on anything that :meth:`to_wire` did not make."""
+        """Deserialize a member. Raises ``ValueError`` for anything that :meth:`to_wire` did not produce."""
         match wire:
             case [
                 str(name),
@@ -194,15 +196,16 @@ class Member:
 
 
 def is_legal(old: Member | None, new: Member) -> bool:
-    """Whether ``new`` may follow ``old`` (``None``: a node never heard of).
+    """Return whether the membership record ``new`` may replace ``old`` (``None`` for an unknown node).
 
-    The same incarnation may only take a step of :data:`TRANSITIONS`; a higher one is back, by :data:`ENTRY`. A record
-    that changes nothing but its attributes (address, rings, weight) is legal within the same incarnation and state.
+    Within one incarnation, the state may only follow :data:`TRANSITIONS`. A higher incarnation begins in the state that
+    :data:`ENTRY` gives. A record that changes only attributes (address, rings, weight) is legal within the same
+    incarnation and state.
     """
     if old is None:
         return new.state is ENTRY[None]
     if new.incarnation > old.incarnation:
-        # A death is declared at the highest incarnation that was heard, which may be above the one that joined.
+        # A death is declared for the highest incarnation seen, which may be higher than the one that joined.
         return new.state is ENTRY[old.state] or new.state in (NodeState.OFFLINE, NodeState.LEFT)
     if new.incarnation < old.incarnation:
         return False
@@ -210,13 +213,13 @@ def is_legal(old: Member | None, new: Member) -> bool:
 
 
 def merge(old: Member | None, new: Member) -> Member | None:
-    """The record to keep of two: ``new`` when its change of state is legal, ``old`` otherwise (GOSTORE, "Merge")."""
+    """Return the membership record to keep: ``new`` if its transition is legal, else ``old`` (GOSTORE, "Merge")."""
     return new if is_legal(old, new) else old
 
 
 @dataclass(frozen=True, slots=True)
 class MemberChange:
-    """One member's change, as watchers see it. ``old`` is ``None`` for a node never heard of."""
+    """A change of one member's record, as passed to watchers. ``old`` is ``None`` for a previously unknown node."""
 
     old: Member | None
     new: Member
@@ -227,5 +230,5 @@ class MemberChange:
 
     @property
     def state_changed(self) -> bool:
-        """Whether it entered its state: from another one, or in a new life (what lay between may not be told)."""
+        """Whether the member has a new state or a new incarnation. Intermediate states may not have been reported."""
         return self.old is None or self.old.state is not self.new.state or self.old.incarnation != self.new.incarnation

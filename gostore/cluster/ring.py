@@ -12,9 +12,9 @@ The list of these nodes, in this order, is the key's *preference list*.
 When a node joins, the only keys that change their first owner are those on the arcs before its tokens, about 1/N of all
 keys. :func:`diff` returns the ranges of tokens that move, with their old and new owners.
 
-Look-ups are frequent and must be cheap. All preference lists are therefore computed when the ring is built, one tuple
-per arc. A look-up is a hash, a bisection and an index, which takes about a quarter of a microsecond. An arc after the
-last token belongs to the first token; the list of tuples has one extra entry for it, so that no look-up has to wrap
+Lookups are frequent and must be cheap. All preference lists are therefore computed when the ring is built, one tuple
+per arc. A lookup is a hash, a bisection and an index, which takes about a quarter of a microsecond. An arc after the
+last token belongs to the first token; the list of tuples has one extra entry for it, so that no lookup has to wrap
 around.
 """
 
@@ -33,10 +33,11 @@ from gostore.core.tokens import hash_key, token_of
 from gostore.usercode.failures import describe_failure
 
 TOKENS: Final = 1 << 64
-"""The number of tokens: a token is from 0 to ``TOKENS - 1``."""
+"""The size of the ring's token space. Tokens range from 0 to ``TOKENS - 1``."""
 
 ARC_SAMPLES: Final = 2048
-"""Keys by which a placement without arcs is drawn. More: a truer picture; cost grows in proportion."""
+"""The number of keys sampled to estimate the arcs of a placement that has no ``arcs()``. More are accurate but slower.
+"""
 
 
 class Placement(Protocol):
@@ -48,19 +49,19 @@ class Placement(Protocol):
     """
 
     def __init__(self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int) -> None:
-        """``nodes``: name -> weight (normally 1.0). May be empty."""
+        """Build the placement. ``nodes`` maps node names to weights (normally 1.0) and may be empty."""
         ...
 
     def owners(self, key: bytes) -> tuple[str, ...]:
-        """The preference list of a key: ``min(replicas, len(nodes))`` distinct names from ``nodes``."""
+        """Return the preference list of a key: ``min(replicas, len(nodes))`` distinct names from ``nodes``."""
         ...
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Arc:
-    """The tokens ``start <= token < end``, which have the same owners.
+    """A range of ring tokens, ``start <= token < end``, that all have the same owners.
 
-    Arcs do not wrap: ``end`` is at most ``TOKENS``.
+    Arcs do not wrap around: ``end`` is at most ``TOKENS``.
     """
 
     start: int
@@ -69,13 +70,13 @@ class Arc:
 
     @property
     def share(self) -> float:
-        """Its share of the circle, from 0 to 1."""
+        """The fraction of the ring that this arc covers, from 0 to 1."""
         return (self.end - self.start) / TOKENS
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Move:
-    """The tokens ``start <= token < end``, whose owners change."""
+    """A range of ring tokens, ``start <= token < end``, whose owners differ between two placements."""
 
     start: int
     end: int
@@ -84,15 +85,15 @@ class Move:
 
     @property
     def share(self) -> float:
-        """Its share of the circle, from 0 to 1."""
+        """The fraction of the ring that this range covers, from 0 to 1."""
         return (self.end - self.start) / TOKENS
 
 
 class HashRing:
-    """Consistent hashing with virtual nodes and weights, the default placement.
+    """The default placement: consistent hashing with virtual nodes and weights.
 
-    ``nodes``: name -> weight above 0. ``replicas``: length of the preference lists. ``tokens_per_node``: more tokens
-    spread the keys more evenly. Raises ``ValueError`` for a number below 1 or an invalid weight.
+    ``nodes`` maps node names to positive weights. ``replicas`` is the length of the preference lists. A larger
+    ``tokens_per_node`` spreads the keys more evenly. Raises ``ValueError`` for a number below 1 or an invalid weight.
     """
 
     __slots__ = ("_owners", "_tokens", "nodes", "replicas", "tokens_per_node")
@@ -108,14 +109,14 @@ class HashRing:
             if not 0.0 < weight <= WEIGHT_MAX:
                 raise ValueError(f"{name}: weight = {weight}: allowed are values above 0 up to {WEIGHT_MAX}")
             for number in range(max(1, round(tokens_per_node * weight))):
-                # Of two nodes with the same token the first name keeps it, in whatever order they came.
+                # If two nodes have the same token, the first in name order keeps it, whatever the input order.
                 holder.setdefault(token_of(f"{name}#{number}".encode()), name)
         self._tokens = sorted(holder)
         self._owners = _preference_lists([holder[token] for token in self._tokens], min(replicas, len(self.nodes)))
 
     def owners(self, key: bytes) -> tuple[str, ...]:
-        """The preference list of a key: its nodes in order, the first owner first. Empty if the ring has no nodes."""
-        # Not `token_of`: look-ups are frequent, and this saves a Python call.
+        """Return the preference list of a key: its owners in order. It is empty if the ring has no nodes."""
+        # Skip `token_of`: lookups are frequent, and this saves a Python call.
         return self._owners[bisect_left(self._tokens, hash_key(key))]
 
     @property
@@ -124,7 +125,7 @@ class HashRing:
         return [(token, owners[0]) for token, owners in zip(self._tokens, self._owners, strict=False)]
 
     def arcs(self) -> list[Arc]:
-        """The whole circle as arcs, in ascending order and without gaps. Adjacent arcs may have the same owners."""
+        """Return the whole ring as ascending arcs without gaps. Adjacent arcs may have the same owners."""
         if not self._tokens:
             return []
         starts = [0, *(token + 1 for token in self._tokens)]
@@ -137,10 +138,11 @@ class HashRing:
 
 
 def _preference_lists(holders: list[str], length: int) -> list[tuple[str, ...]]:
-    """For each token's position its preference list, and once more the first, for the arc past the last token.
+    """Return the preference list for each token position, with the first repeated for the arc after the last token.
 
-    Walks the circle backwards: the list at a position is its holder, then the next position's list without it. That
-    list may be one short of ``length`` when the holder was in it; then it is walked for.
+    The ring is traversed backwards: the list at a position is its holder followed by the next position's list without
+    that holder. If the holder was in that list, the result may be one short of ``length``, and is computed by a forward
+    walk instead.
     """
     if not holders:
         return [()]
@@ -154,33 +156,33 @@ def _preference_lists(holders: list[str], length: int) -> list[tuple[str, ...]]:
             lists[position] = following
             continue
         owners = _walk(holders, position, length) if holder in following[:-1] else (holder, *following[: length - 1])
-        # Equal lists are one object: a ring of 1,000 nodes keeps 32,000 of them.
+        # Equal lists share one object, because a ring of 1,000 nodes has 32,000 lists.
         following = lists[position] = shared.setdefault(owners, owners)
     lists.append(lists[0])
     return lists
 
 
 def _walk(holders: list[str], position: int, length: int) -> tuple[str, ...]:
-    found: list[str] = []
+    owners: list[str] = []
     count = len(holders)
     for step in range(count):
         holder = holders[(position + step) % count]
-        if holder not in found:
-            found.append(holder)
-            if len(found) == length:
+        if holder not in owners:
+            owners.append(holder)
+            if len(owners) == length:
                 break
-    return tuple(found)
+    return tuple(owners)
 
 
 def arcs_of(placement: Placement) -> list[Arc]:
-    """The arcs of any placement. They are exact if it has a method ``arcs()``, otherwise estimated.
+    """Return the arcs of any placement: exact if it has a method ``arcs()``, otherwise estimated.
 
     A placement need not consist of arcs (rendezvous hashing does not). The result then shows the owners of
     :data:`ARC_SAMPLES` sampled keys, each for the range of tokens around it.
     """
-    own = _arcs_method(placement)
-    if own is not None:
-        return list(own())
+    method = _arcs_method(placement)
+    if method is not None:
+        return list(method())
     samples = sorted((token_of(key), key) for key in _sample_keys())
     ends = [*((a + b) // 2 for (a, _), (b, _) in pairwise(samples)), TOKENS]
     arcs: list[Arc] = []
@@ -197,7 +199,10 @@ def arcs_of(placement: Placement) -> list[Arc]:
 
 
 def _arcs_method(placement: Any) -> Callable[[], Iterable[Arc]] | None:
-    """``arcs`` of a placement, unless it was inherited by a class that has its own ``owners``: then it would lie."""
+    """Return a placement's ``arcs`` method, or None if it has none that can be trusted.
+
+    An inherited ``arcs`` would give wrong results for a subclass that overrides ``owners``.
+    """
     if isinstance(placement, CheckedPlacement):
         return placement.arcs
     for cls in type(placement).__mro__:
@@ -213,9 +218,9 @@ def _sample_keys() -> Iterator[bytes]:
 
 
 def diff(old: Placement, new: Placement) -> list[Move]:
-    """The ranges of tokens that have other owners in ``new``: ascending, disjoint, and joined where possible.
+    """Return the token ranges whose owners differ between two placements: ascending, disjoint and coalesced.
 
-    The result is exact if both placements have a method ``arcs()``, as the hash ring has; otherwise it is an estimate,
+    The result is exact if both placements have a method ``arcs()``, as the hash ring does. Otherwise it is an estimate;
     see :func:`arcs_of`. An empty ring has no owners, which is shown as an empty tuple. A different order of the owners
     counts as a change.
     """
@@ -232,7 +237,7 @@ def diff(old: Placement, new: Placement) -> list[Move]:
 
 
 def _overlay(old: list[Arc], new: list[Arc]) -> Iterator[tuple[int, int, tuple[str, ...], tuple[str, ...]]]:
-    """Both coverings of the circle, cut at the borders of either."""
+    """Yield (start, end, old owners, new owners) for the ring, split at the boundaries of both lists of arcs."""
     nowhere = [Arc(0, TOKENS, ())]
     old, new = old or nowhere, new or nowhere
     start = i = j = 0
@@ -263,7 +268,7 @@ class CheckedPlacement:
         self.arcs = _arcs_method(self._inner)
 
     def owners(self, key: bytes) -> tuple[str, ...]:
-        """The preference list of a key.
+        """Return the preference list that the user's placement gives for a key.
 
         Raises a :class:`PolicyError` that shows the faulty line or the invalid result.
         """
@@ -271,36 +276,36 @@ class CheckedPlacement:
             owners = self._inner.owners(key)
         except Exception as error:
             raise PolicyError(f"slot 'placement': {describe_failure(error, self._policy)}") from error
-        wrong = _what_is_wrong(owners, self._nodes, self._count, key)
+        wrong = _preference_list_error(owners, self._nodes, self._count, key)
         if wrong:
             raise PolicyError(f"slot 'placement': {self._policy.name}: {wrong}")
         return tuple(owners)
 
 
-def _what_is_wrong(owners: Any, nodes: Mapping[str, float], count: int, key: bytes) -> str | None:
-    """What a preference list lacks, in words for the student who wrote it; ``None`` when it is right."""
-    shown = f"owners({key!r}) with {len(nodes)} node{'s' * (len(nodes) != 1)}"
+def _preference_list_error(owners: Any, nodes: Mapping[str, float], count: int, key: bytes) -> str | None:
+    """Validate a preference list. Return an error message for the author of the placement, or ``None`` if valid."""
+    call = f"owners({key!r}) with {len(nodes)} node{'s' * (len(nodes) != 1)}"
     if not isinstance(owners, (tuple, list)):
-        return f"{shown} returned {type(owners).__name__} ({owners!r:.80}); expected a tuple of node names"
-    strange = [owner for owner in owners if not isinstance(owner, str) or owner not in nodes]
-    if strange:
-        return f"{shown} names {strange[0]!r}, which is no node of the ring; the nodes are {', '.join(nodes)[:200]}"
+        return f"{call} returned {type(owners).__name__} ({owners!r:.80}); expected a tuple of node names"
+    unknown = [owner for owner in owners if not isinstance(owner, str) or owner not in nodes]
+    if unknown:
+        return f"{call} names {unknown[0]!r}, which is not a node of the ring; the nodes are {', '.join(nodes)[:200]}"
     if len(dict.fromkeys(owners)) != len(owners):
         return (
-            f"{shown} returned {tuple(owners)!r}: one node twice. Two copies on one node die together; "
+            f"{call} returned {tuple(owners)!r}: one node twice. Two copies on one node fail together; "
             "after the first owner take the next *distinct* nodes"
         )
     if len(owners) != count:
-        found = f"{len(owners)} owner{'s' * (len(owners) != 1)}"
-        return f"{shown} returned {found}; expected {count}: min(replicas, number of nodes)"
+        actual = f"{len(owners)} owner{'s' * (len(owners) != 1)}"
+        return f"{call} returned {actual}; expected {count}: min(replicas, number of nodes)"
     return None
 
 
 def check_placement(cls: type) -> None:
-    """The conformance check of the slot. Raises an ``AssertionError`` with an explanation for the author of the class.
+    """Check that a class is a valid placement, raising an ``AssertionError`` that explains any error to its author.
 
-    It first checks the form of every result, then whether all nodes would agree, so that it reports the simpler mistake
-    first.
+    This is the conformance check of the slot. It checks the form of every result before it checks that all nodes would
+    agree, so that the simpler bug is reported first.
     """
     keys = [b"key-%d" % number for number in range(64)] + [b"", b"\x00", b"\xff" * 40]
     memberships = [{f"node-{number}": 1.0 for number in range(1, count + 1)} for count in (1, 2, 3, 5, 8)]
@@ -308,13 +313,13 @@ def check_placement(cls: type) -> None:
         for replicas in (1, 3):
             ring = cls(dict(nodes), replicas, 8)
             for key in keys:
-                wrong = _what_is_wrong(ring.owners(key), nodes, min(replicas, len(nodes)), key)
+                wrong = _preference_list_error(ring.owners(key), nodes, min(replicas, len(nodes)), key)
                 assert wrong is None, wrong
     for nodes in memberships:
         ring = cls(dict(nodes), 3, 8)
-        twin = cls({name: nodes[name] for name in reversed(list(nodes))}, 3, 8)
+        reordered = cls({name: nodes[name] for name in reversed(list(nodes))}, 3, 8)
         for key in keys:
-            once, again, theirs = (tuple(placement.owners(key)) for placement in (ring, ring, twin))
+            once, again, theirs = (tuple(placement.owners(key)) for placement in (ring, ring, reordered))
             assert again == once, (
                 f"owners({key!r}) returned {once!r} and then {again!r}: the same key must always have the same owners"
             )

@@ -1,9 +1,9 @@
-"""The view: what the cluster consists of in one epoch. Immutable, shared, with its rings built when first asked for.
+"""The membership view: an immutable, shared description of the cluster at one epoch, with lazily built hash rings.
 
-Every change of the cluster is a numbered event that turns the view of epoch e into that of e + 1. The masters' group
-commits one event for an epoch, so there is one view of it. The *digest* chains the events: it is the hash of the
-previous digest and the event, so that two nodes with the same epoch and digest went through the same history; and what
-belongs to the history of another cluster is recognised.
+Every membership change is a numbered event that turns the view of epoch e into that of epoch e + 1. The masters' Raft
+group commits one event per epoch, so each epoch has one view. The *digest* forms a hash chain: it is the hash of the
+previous digest and the event. Two nodes with the same epoch and digest therefore have the same history, and events from
+the history of another cluster are recognised.
 """
 
 from __future__ import annotations
@@ -32,28 +32,28 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 FORMAT_VERSION: Final = 1
-"""Of a view as it is written and sent. The first one carries no number; a later one does, under ``version``."""
+"""The version of a view's serialized format. Version 1 omits the number; later ones store it under ``version``."""
 
 RINGS_KEPT_MAX: Final = 16
-"""Rings one cache keeps. A view needs one per ring; old views live as long as a repair compares with them."""
+"""The maximum rings in one cache. A view needs one entry per ring, and repairs keep old views alive for comparison."""
 
 VIEWS_KEPT_MAX: Final = 256
-"""Views one cache shares. More than the epochs that are under way at a time, in a simulated world of many nodes."""
+"""The maximum views in one cache. It exceeds the number of epochs in use at once in a simulation with many nodes."""
 
 RING_REPLICAS_MAX: Final = 64
 RING_TOKENS_MAX: Final = 4096
 
 Founders = tuple[tuple[str, ...], ...]
-"""Shard -> the replicas (``Member.replica``) with which its group begins, in the order of preference."""
+"""For each shard, the initial members of its Raft group, as replica names (``Member.replica``) in preference order."""
 
 
 DEFAULT_POLICY: Final = PolicySource("", "")
-"""Stands for "back to the default" where a policy is installed; a view holds ``None`` then."""
+"""The sentinel that restores the default placement when it is installed as a policy. The view then holds ``None``."""
 
 
 @dataclass(frozen=True, slots=True)
 class RingSpec:
-    """How a ring is built: copies of a key, virtual nodes of a node of weight 1."""
+    """The parameters of a hash ring: the replicas per key, and the virtual nodes (tokens) of a node of weight 1."""
 
     replicas: int
     tokens_per_node: int
@@ -63,7 +63,7 @@ class RingSpec:
 
     @classmethod
     def from_wire(cls, wire: Any) -> RingSpec:
-        """Raises ``ValueError`` on anything that :meth:`to_wire` did not make."""
+        """Deserialize ring parameters. Raises ``ValueError`` for anything that :meth:`to_wire` did not produce."""
         match wire:
             case [int(replicas), int(tokens)] if 1 <= replicas <= RING_REPLICAS_MAX and 1 <= tokens <= RING_TOKENS_MAX:
                 return cls(replicas, tokens)
@@ -71,11 +71,11 @@ class RingSpec:
 
 
 class RingCache:
-    """Rings and views shared by all that hold it: the nodes of one process, or all nodes of a simulated world.
+    """An LRU cache of hash rings and views, shared by the nodes of one process or of one simulation.
 
-    A ring depends on the policy, the specification and the (name, weight) of those on it; who asks does not matter.
-    ``default``: the placement when the view names no policy; ``load``: makes a class of a policy's source (raises
-    ``PolicyError``). Bounded by :data:`RINGS_KEPT_MAX` and :data:`VIEWS_KEPT_MAX`, the longest unused goes first.
+    A ring depends only on the policy, the ring parameters and its nodes' names and weights, so nodes can share it.
+    ``default`` is the placement class used if the view names no policy. ``load`` turns a policy's source into a class,
+    or raises ``PolicyError``. :data:`RINGS_KEPT_MAX` and :data:`VIEWS_KEPT_MAX` bound the cache.
     """
 
     def __init__(
@@ -91,37 +91,37 @@ class RingCache:
         self.built = 0
 
     def placement_class(self, policy: PolicySource) -> type:
-        """The class of a policy, compiled and checked once. Raises :class:`PolicyError`."""
-        found = self._classes.get(policy)
-        if found is None:
-            found = self._classes[policy] = self._load(policy)
-        return _bounded(self._classes, policy, RINGS_KEPT_MAX, found)
+        """Return the class of a placement policy, compiled and checked on first use. Raises :class:`PolicyError`."""
+        cls = self._classes.get(policy)
+        if cls is None:
+            cls = self._classes[policy] = self._load(policy)
+        return _bounded(self._classes, policy, RINGS_KEPT_MAX, cls)
 
     def ring(self, policy: PolicySource | None, spec: RingSpec, nodes: Mapping[str, float], *, own: bool) -> Placement:
-        """The placement of ``nodes``; ``own``: by :class:`HashRing` whatever the policy and the default say."""
+        """Return the cached placement of ``nodes``. ``own`` forces :class:`HashRing`, ignoring policy and default."""
         key = (policy, own, spec, tuple(nodes.items()))
-        found = self._rings.get(key)
-        if found is None:
+        placement = self._rings.get(key)
+        if placement is None:
             self.built += 1
             if policy is not None and not own:
                 cls = self.placement_class(policy)
-                found = CheckedPlacement(cls, policy, nodes, spec.replicas, spec.tokens_per_node)
+                placement = CheckedPlacement(cls, policy, nodes, spec.replicas, spec.tokens_per_node)
             else:
-                found = (HashRing if own else self.default)(nodes, spec.replicas, spec.tokens_per_node)
-            self._rings[key] = found
-        return _bounded(self._rings, key, RINGS_KEPT_MAX, found)
+                placement = (HashRing if own else self.default)(nodes, spec.replicas, spec.tokens_per_node)
+            self._rings[key] = placement
+        return _bounded(self._rings, key, RINGS_KEPT_MAX, placement)
 
     def known(self, cluster: str, epoch: int, digest: int) -> View | None:
-        """The view of this history, if a node in this process has it already."""
+        """Return the cached view with this cluster name, epoch and digest, or None if there is none."""
         return self._views.get((cluster, epoch, digest))
 
     def share(self, view: View) -> View:
-        """The one object that stands for all views equal to this one."""
+        """Intern a view: return the single cached object that represents all views equal to it."""
         key = (view.cluster, view.epoch, view.digest)
-        found = self._views.get(key)
-        if found is None:
-            found = self._views[key] = view
-        return _bounded(self._views, key, VIEWS_KEPT_MAX, found)
+        shared = self._views.get(key)
+        if shared is None:
+            shared = self._views[key] = view
+        return _bounded(self._views, key, VIEWS_KEPT_MAX, shared)
 
 
 def _bounded(cache: OrderedDict[K, V], key: K, size_max: int, value: V) -> V:
@@ -133,18 +133,18 @@ def _bounded(cache: OrderedDict[K, V], key: K, size_max: int, value: V) -> V:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """The online nodes that hold a key, in the order of preference."""
+    """The result of looking up a key on a ring: the online nodes that hold the key, in preference order."""
 
     key: bytes
     owners: tuple[str, ...]
 
     @property
     def first(self) -> str:
-        """The key's master. Raises :class:`Unavailable` when the ring is empty."""
+        """The first node in the key's preference list. Raises :class:`Unavailable` if the ring is empty."""
         return self.nth(0)
 
     def nth(self, n: int) -> str:
-        """The n-th online owner, from 0. Raises :class:`Unavailable` when there are fewer."""
+        """Return the key's n-th online owner, counting from 0. Raises :class:`Unavailable` if there are fewer."""
         if not 0 <= n < len(self.owners):
             raise Unavailable(
                 f"key {self.key!r:.80} has {len(self.owners)} online owners; owner number {n} does not exist"
@@ -160,13 +160,14 @@ class Resolution:
 
 @dataclass(frozen=True)
 class View:
-    """The cluster in one epoch.
+    """The membership of the cluster at one epoch.
 
-    ``members``: by name, sorted, those who left included. ``rings``: name -> how it is built. ``policy``: the placement
-    of the global ring, ``None`` for the default. ``master``, ``term``: who committed the event that made this view, and
-    in which term of the masters' group; ``None`` and 0 before the first. ``founders``: with whom the groups of the
-    shards begin, empty before anybody was online, and never changed since. ``cache`` is handed on from view to view and
-    is no part of the value.
+    ``members`` maps names to records, sorted by name and including members that have left. ``rings`` maps ring names to
+    their parameters. ``policy`` is the placement of the global ring, or ``None`` for the default. ``master`` is the
+    leader of the masters' group that committed the event that produced this view, and ``term`` is its Raft term; they
+    are ``None`` and 0 before the first event. ``founders`` holds the initial members of the shards' groups; it is empty
+    until the first node is online and never changes afterwards. ``cache`` is passed from view to view and is ignored in
+    comparisons.
     """
 
     cluster: str
@@ -183,47 +184,47 @@ class View:
 
     @property
     def founding(self) -> int:
-        """Tells apart clusters that were founded under one name; 0 until the first members are online."""
+        """A hash of the shards' initial members that tells apart clusters with one name; 0 until nodes are online."""
         return xxh32_intdigest("\n".join(map(",".join, self.founders)).encode()) or 1 if self.founders else 0
 
     @property
     def version(self) -> tuple[int, int]:
-        """(epoch, digest): of one history the greater is the later; equal means equal views."""
+        """The pair (epoch, digest). Within one history a greater pair is later, and equal pairs mean equal views."""
         return self.epoch, self.digest
 
     @property
     def online(self) -> tuple[str, ...]:
-        """Names of the online members, sorted."""
-        found: tuple[str, ...] | None = self._memo.get("online")
-        if found is None:
-            found = self._memo["online"] = tuple(name for name, member in self.members.items() if member.online)
-        return found
+        """The sorted names of the online members."""
+        names: tuple[str, ...] | None = self._memo.get("online")
+        if names is None:
+            names = self._memo["online"] = tuple(name for name, member in self.members.items() if member.online)
+        return names
 
     @property
     def masters(self) -> tuple[str, ...]:
-        """The masters ring in its order, which is seniority: (epoch of joining, name). Whatever their state."""
-        found: tuple[str, ...] | None = self._memo.get("masters")
-        if found is None:
+        """The names of the members chosen as masters, even if offline, in order of seniority: (join epoch, name)."""
+        names: tuple[str, ...] | None = self._memo.get("masters")
+        if names is None:
             ring = [m for m in self.members.values() if MASTERS_RING in m.rings and m.state is not NodeState.LEFT]
-            found = self._memo["masters"] = tuple(m.name for m in sorted(ring, key=lambda m: (m.joined, m.name)))
-        return found
+            names = self._memo["masters"] = tuple(m.name for m in sorted(ring, key=lambda m: (m.joined, m.name)))
+        return names
 
     @property
     def replicas(self) -> Mapping[str, str]:
-        """Member -> its name in the consensus groups."""
-        found: Mapping[str, str] | None = self._memo.get("replicas")
-        if found is None:
-            found = self._memo["replicas"] = {name: member.replica for name, member in self.members.items()}
-        return found
+        """A mapping from each member's name to its replica name in the Raft groups."""
+        replicas: Mapping[str, str] | None = self._memo.get("replicas")
+        if replicas is None:
+            replicas = self._memo["replicas"] = {name: member.replica for name, member in self.members.items()}
+        return replicas
 
     def in_states(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, member in self.members.items() if member.state in states)
 
     def ring(self, name: str = GLOBAL_RING) -> Placement:
-        """The placement over the online members of a ring, built once.
+        """Return the placement over the online members of the named ring, building it on first use.
 
-        Raises :class:`NotFound` for an unknown ring and :class:`PolicyError` when a student's class fails. The policy
-        rules the global ring alone: an error in it must not depose the master.
+        Raises :class:`NotFound` for an unknown ring and :class:`PolicyError` if a user-defined placement fails. The
+        policy applies only to the global ring, so that a bug in it cannot depose the master.
         """
         placement: Placement | None = self._memo.get(f"ring {name}")
         if placement is None:
@@ -236,19 +237,19 @@ class View:
         return placement
 
     def resolve(self, key: bytes, ring: str = GLOBAL_RING) -> Resolution:
-        """Who holds a key. Raises as :meth:`ring` does."""
+        """Return the nodes that hold a key. Raises the same errors as :meth:`ring`."""
         return Resolution(key, self.ring(ring).owners(key))
 
     def with_members(
         self, changes: Iterable[Member], *, policy: PolicySource | None = None, digest: int = 0, **fields: Any
     ) -> View:
-        """The view one epoch on, with these members' records merged in their order.
+        """Return the view of the next epoch, with the member records ``changes`` merged in order.
 
-        Changes that are not legal are left out, by everybody alike. ``policy``: the new placement; ``None`` keeps it,
-        :data:`DEFAULT_POLICY` ends it. ``fields``: what else of the view changes.
+        Illegal changes are skipped, identically on all nodes. ``policy`` is the new placement: ``None`` keeps the
+        current one, and :data:`DEFAULT_POLICY` restores the default. ``fields`` sets other fields of the view.
         """
         members = dict(self.members)
-        kept = self.policy if policy is None else policy
+        next_policy = self.policy if policy is None else policy
         for member in changes:
             if is_legal(members.get(member.name), member):
                 members[member.name] = member
@@ -256,7 +257,7 @@ class View:
             self,
             epoch=self.epoch + 1,
             members={name: members[name] for name in sorted(members)},
-            policy=None if kept == DEFAULT_POLICY else kept,
+            policy=None if next_policy == DEFAULT_POLICY else next_policy,
             digest=digest,
             **fields,
         )
@@ -276,7 +277,11 @@ class View:
 
     @classmethod
     def from_wire(cls, wire: Any, cache: RingCache | None = None) -> View:
-        """Raises ``ValueError`` on anything that :meth:`to_wire` did not make, ``NotSupported`` for another format."""
+        """Deserialize a view, or return the equal one from ``cache``.
+
+        Raises ``NotSupported`` for another format version, and ``ValueError`` for anything else that :meth:`to_wire`
+        did not produce.
+        """
         if isinstance(wire, dict) and wire.get("version", FORMAT_VERSION) != FORMAT_VERSION:
             raise NotSupported(
                 f"a view of the cluster has format version {wire['version']!r:.20}; this release reads version "
@@ -319,7 +324,7 @@ class View:
 
 
 def changes_between(old: View, new: View) -> tuple[MemberChange, ...]:
-    """What a watcher of ``old`` has to learn to be at ``new``, by name; steps in between are not told."""
+    """Return the member changes between two views, sorted by name. Intermediate states are not reported."""
     return tuple(
         MemberChange(old.members.get(name), member)
         for name, member in new.members.items()
@@ -328,20 +333,21 @@ def changes_between(old: View, new: View) -> tuple[MemberChange, ...]:
 
 
 def shard_key(shard: int) -> bytes:
-    """The key on the ring whose owners hold a shard."""
+    """Return the ring key of a shard. The owners of this key hold the shard's replicas."""
     return b"shard:%d" % shard
 
 
 def found(view: View, shards: int) -> Founders:
-    """With whom the groups of so many shards begin: the owners on the ring of this view.
+    """Choose the initial members of each shard's Raft group: the shard's owners on the global ring of this view.
 
-    A placement that raises must not keep the cluster from being born: the default ring decides in its place.
+    ``shards`` is the number of shards. If a user-defined placement raises, the default ring is used instead, so that
+    the cluster can still bootstrap.
     """
     try:
         owners = [view.ring().owners(shard_key(shard)) for shard in range(shards)]
     except PolicyError:
         return found(replace(view, policy=None), shards)
-    # Not by their names: a node that loses its disk, and comes back under its name, founds nothing a second time.
+    # Use replica names, so that a node that returns with an empty disk does not bootstrap a group a second time.
     return tuple(tuple(view.members[name].replica for name in names) for names in owners)
 
 
@@ -350,7 +356,7 @@ def founders_to_wire(founders: Founders) -> list[list[str]]:
 
 
 def founders_from_wire(wire: Any) -> Founders:
-    """Raises ``ValueError`` on anything that :func:`founders_to_wire` did not make."""
+    """Deserialize the shards' initial members. Raises ``ValueError`` unless :func:`founders_to_wire` produced them."""
     match wire:
         case [*shards] if all(
             isinstance(names, list) and all(isinstance(name, str) for name in names) for names in shards

@@ -1,7 +1,7 @@
-"""Watchers: who wants to know when the view changes.
+"""Callbacks that are notified when the membership view changes.
 
-They are called synchronously, in the order in which they came, once per change of the view and in the order of the
-epochs: a service never sees an older view after a newer one.
+They are called synchronously, in registration order, once per view change and in epoch order. A service therefore never
+sees an older view after a newer one.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from gostore.cluster.members import MemberChange, NodeState
 from gostore.cluster.view import View
 
 Watcher = Callable[[View, View, Sequence[MemberChange]], None]
-"""``(old view, new view, changes of members)``; the changes may be empty (a new policy)."""
+"""A callback that takes (old view, new view, member changes). The changes may be empty, as for a new policy."""
 
 MemberWatcher = Callable[[MemberChange, View], None]
 
 
 class Watchers:
-    """The watchers of one node. ``report`` is told of one that raises; the others are called all the same."""
+    """One node's registry of view-change callbacks. If one raises, ``report`` gets the error and the rest still run."""
 
     def __init__(self, report: Callable[[BaseException], None]) -> None:
         self._report = report
@@ -26,7 +26,7 @@ class Watchers:
         self._next = 0
 
     def watch(self, callback: Watcher) -> Callable[[], None]:
-        """Call ``callback`` on every change from now on; returns the function that ends it."""
+        """Call ``callback`` on every view change from now on. Return a function that unsubscribes it."""
         self._next += 1
         key = self._next
         self._watchers[key] = callback

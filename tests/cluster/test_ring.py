@@ -264,7 +264,7 @@ class Mine:
     [
         ("return (self.nodes[0],) * min(self.replicas, len(self.nodes)) if self.nodes else ()", "one node twice"),
         ("return tuple(self.nodes)", r"expected 1: min\(replicas"),
-        ("return ('stranger',)", "'stranger', which is no node"),
+        ("return ('stranger',)", "'stranger', which is not a node"),
         ("return self.nodes[0]", "returned str"),
         ("return tuple(self.nodes[: self.replicas])", "in one order and"),
         ("self.nodes.append(self.nodes.pop(0)); return tuple(self.nodes[: self.replicas])", "the same key must always"),
@@ -405,7 +405,7 @@ class Honest:
         (lambda self, key: len(key) == 40 and (), "returned 0 owners"),
         (lambda self, key: key == b"key-63" and (), "returned 0 owners"),
         (lambda self, key: len(self.nodes) == 5 and ["node-1"] * self.replicas, "one node twice"),
-        (lambda self, key: len(self.nodes) == 5 and [1] * self.replicas, "names 1, which is no node"),
+        (lambda self, key: len(self.nodes) == 5 and [1] * self.replicas, "names 1, which is not a node"),
         (lambda self, key: not self.nodes and ("node-1",), "must be the empty tuple"),
         (lambda self, key: not self.nodes and [None], "must be the empty tuple"),
     ],
