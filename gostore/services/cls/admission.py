@@ -1,22 +1,22 @@
-"""Becoming a member: the first start, the return after a restart, and the restart of a whole cluster.
+"""Joining a cluster: on the first start, after a restart of the node, and after a restart of the whole cluster.
 
-A node that starts is in one of three situations, and finds out which:
+A node distinguishes these situations:
 
-*Nothing saved, no contacts*: it is the first of a new cluster. It founds the masters' group alone, leads it
-at once, and its first event makes it a member.
+*No saved view, no contacts*: it is the first node of a new cluster. It bootstraps the masters' Raft group alone and
+becomes its leader immediately. Its first event makes it a member.
 
-*Nothing saved, contacts given*: it asks one after the other to be let in; each redirects to the master, whose
-answer contains the whole view.
+*No saved view, contacts given*: it sends a join request to each contact in turn. A contact redirects it to the master,
+whose reply contains the whole view.
 
-*A view saved*: all its members are taken for offline, and the node asks all members that it remembers, and the
-contacts, to be let in again. If the whole cluster was stopped, none can do that until a quorum of the masters is back
-and has a leader; the leader's first event makes itself a member again, and then it lets the others in.
+*A saved view*: it assumes that all members are offline, and sends join requests to the members that it remembers and to
+the contacts. If the whole cluster was stopped, no request succeeds until a quorum of the masters is back and has
+elected a leader. The leader's first event readmits the leader itself; then it admits the others.
 
-*Nothing saved, but the name is known*: the node has lost its data directory (:mod:`.arrival` found out before it spoke
-under its name). The former member is retired for good, and the node joins as a new one in its place: it holds nothing,
-votes nowhere, and is filled again.
+*No saved view, but the cluster knows the name*: the node has lost its data directory, which
+:mod:`gostore.services.cls.arrival` detected before the node used its name. The old member is removed permanently, and
+the node joins as a new member. It holds no data and no votes until its replicas are rebuilt.
 
-*A member that finds itself expelled* (it was cut off, or asleep) raises its incarnation and joins again.
+*A member that learns it was declared dead* (it was partitioned or suspended) increases its incarnation and rejoins.
 """
 
 from __future__ import annotations
@@ -43,28 +43,29 @@ from gostore.services.cls.masters import Depart, Join
 from gostore.services.cls.state import State
 
 ASKED_MAX: Final = 64
-"""Members asked in one round to be let in; in a larger cluster a random choice, the masters always."""
+"""The maximum members contacted in one round of join requests: always the masters, then a random choice of others."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Patience:
-    """Seconds."""
+    """Timeouts and retry delays for joining a cluster, in seconds."""
 
     first_s: float = 0.25
-    """Wait for the first answer of a contact; doubles up to ``answer_s`` (it may be starting just now)."""
+    """The initial timeout of a join request. It doubles up to ``answer_s``, because a contact may still be starting."""
     answer_s: float = 3.0
     round_s: float = 0.05
-    """Between two rounds; doubles up to ``round_s_max``, with 50 % jitter to keep the nodes apart."""
+    """The delay between rounds of join requests. It doubles up to ``round_s_max``; 50 % jitter desynchronizes nodes."""
     round_s_max: float = 1.0
     join_s: float = 30.0
-    """A node that never was a member gives up after this long."""
+    """The time after which a node that has never been a member stops trying to join."""
 
 
 class Admission:
-    """The way of one node into its cluster.
+    """The procedure by which one node bootstraps, joins or rejoins its cluster.
 
-    ``adopt``: take over a view, and who gave it. ``rise``: come back in an incarnation above this one. ``wait_member``:
-    return when this node is a member. ``left``: this node was removed from the cluster.
+    The callback ``adopt`` installs a view received from the named node. ``rise`` increases this node's incarnation
+    above the given one. ``wait_member`` returns once this node is a member. ``left`` is called if this node was removed
+    from the cluster.
     """
 
     def __init__(
@@ -84,32 +85,33 @@ class Admission:
         self._left = left
         self._patience = patience
         self._new = False
-        """Whether this node was never a member with its data directory."""
+        """Whether this node has never been a member with its current data directory."""
         self._taken = False
-        """Whether another node of this name seems to live."""
+        """Whether another node with the same name seems to be running."""
         self._asked = False
-        """Whether this life has asked to be let in before: it may have been, and not been told."""
+        """Whether this node has sent a join request since it started. It may have been admitted and missed the reply.
+        """
 
     async def enter(self, saved: View | None) -> None:
-        """Return when this node is a member (joining or further).
+        """Bootstrap or join the cluster, and return once this node is a member (in the state joining or later).
 
-        Raises :class:`AlreadyExists` when its name is taken or its directory was replaced by another one, and
-        :class:`Unavailable` when a new node reaches no other.
+        Raises :class:`AlreadyExists` if the name is taken or the data directory was replaced by another one, and
+        :class:`Unavailable` if a new node cannot reach any other.
         """
         state = self._state
         me = saved.members.get(state.name) if saved is not None else None
-        # A directory may have been started before without ever being let in.
+        # A node may have run with this directory before without ever being admitted.
         self._new = saved is None or me is None or me.disk != state.disk
         contacts, group = self._contacts(), state.group
         if self._new and me is not None and group.is_member:
             raise AlreadyExists(
-                f"{state.name} has another data directory in its cluster, and this one holds votes of before, or of a "
-                f"cluster that was founded by mistake. Start {state.name} again with an empty data directory"
+                f"{state.name} has another data directory in its cluster, and this one holds outdated votes, or votes "
+                f"of a cluster that was founded by mistake. Start {state.name} again with an empty data directory"
             )
         if saved is not None and me is not None and me.state is not NodeState.LEFT:
             group.begin(())
             if saved.master == state.name:
-                group.campaign()  # it led when it stopped: why wait
+                group.campaign()  # It was the leader when it stopped, so skip the election timeout.
             await self._join_through(self._known, give_up_s=None)
         elif contacts:
             group.begin(())
@@ -125,7 +127,7 @@ class Admission:
             await self._wait_member()
 
     async def again(self) -> None:
-        """Return when this node, which was expelled, is a member again; that it cannot be is fatal to the node."""
+        """Rejoin the cluster after this node was declared dead. A permanent rejection stops the node."""
         state = self._state
         self._asked = True
         try:
@@ -137,7 +139,7 @@ class Admission:
                 state.env.fatal(f"cannot join again: {error.message}")
 
     def _known(self) -> list[str | Address]:
-        """The masters, then other members in any order, then the contacts."""
+        """Return the nodes to send join requests to: the masters, other members in random order, then the contacts."""
         state, view = self._state, self._state.view
         others = [name for name, member in view.members.items() if member.state is not NodeState.LEFT]
         state.env.rng.shuffle(others)
@@ -145,19 +147,19 @@ class Admission:
         return [*names[:ASKED_MAX], *self._contacts()]
 
     def _contacts(self) -> list[str | Address]:
-        """``config.join`` without ourselves. A contact is HOST:TCP_PORT, so its UDP port is not known (0)."""
+        """Return the addresses in ``config.join`` except this node's. Their UDP ports are unknown and set to 0."""
         own = self._state.endpoint.address
-        found = [Address(*split_host_port("join", entry), 0) for entry in self._state.config.join]
-        return [contact for contact in found if (contact.host, contact.tcp_port) != (own.host, own.tcp_port)]
+        contacts = [Address(*split_host_port("join", entry), 0) for entry in self._state.config.join]
+        return [contact for contact in contacts if (contact.host, contact.tcp_port) != (own.host, own.tcp_port)]
 
     async def _join_through(self, contacts: Callable[[], Sequence[str | Address]], give_up_s: float | None) -> None:
         state, patience = self._state, self._patience
         wait_s, answer_s = patience.round_s, patience.first_s
-        told = ""
+        logged = ""
         while True:
             last: GoStoreError = Unavailable("there is no node to join through")
-            asked, refused = contacts(), 0
-            for contact in asked:
+            targets, refused = contacts(), 0
+            for contact in targets:
                 try:
                     await self._ask_to_join(contact, answer_s)
                 except (AlreadyExists, BadRequest):
@@ -166,14 +168,15 @@ class Admission:
                     last = error
                     refused += isinstance(error, Unauthorized)
                     if give_up_s is not None and isinstance(error, Unavailable) and not self._taken:
-                        # Its members answer: it is there, and waits for a master.
+                        # The members reply, so the cluster exists and is waiting for a master.
                         give_up_s = state.now_s() + patience.join_s
                 if state.is_member:
                     return
             if give_up_s is None and self._taken:
-                give_up_s = state.now_s() + patience.join_s  # time enough to find out that the other one is dead
-            if give_up_s is not None and refused == len(asked) > 0:
-                raise last  # a wrong secret does not become right by waiting
+                # Long enough to detect that the other node with this name is dead.
+                give_up_s = state.now_s() + patience.join_s
+            if give_up_s is not None and refused == len(targets) > 0:
+                raise last  # Retrying cannot fix a wrong secret.
             if give_up_s is not None and state.now_s() >= give_up_s:
                 why = await self._why_silent(last)
                 raise Unavailable(
@@ -181,9 +184,11 @@ class Admission:
                     f"in {patience.join_s:.0f} s (if a node of this name runs already, choose another); "
                     f"last: {last.message}{why}"
                 )
-            if wait_s == patience.round_s_max and last.message != told:
-                told = last.message
-                state.env.log.warning("%s is not let in yet: %s%s", state.name, told, await self._why_silent(last))
+            if wait_s == patience.round_s_max and last.message != logged:
+                logged = last.message
+                state.env.log.warning(
+                    "%s has not been admitted yet: %s%s", state.name, logged, await self._why_silent(last)
+                )
             await asyncio.sleep(wait_s * state.env.rng.uniform(0.5, 1.5))
             wait_s = min(2 * wait_s, patience.round_s_max)
             answer_s = min(2 * answer_s, patience.answer_s)
@@ -191,16 +196,16 @@ class Admission:
                 return
 
     async def _why_silent(self, last: GoStoreError) -> str:
-        """The cause, for each contact, when they did not answer."""
+        """Probe each contact if the last request got no reply, and return the diagnoses as a message suffix."""
         if not isinstance(last, Timeout | Unreachable):
             return ""
         contacts = [contact for contact in self._contacts() if isinstance(contact, Address)]
         findings = await asyncio.gather(*map(probe, contacts))
-        told = [explain(at, finding, udp=True) for at, finding in zip(contacts, findings, strict=True)]
-        return "".join(f"; {text}" for text in told)
+        diagnoses = [explain(at, finding, udp=True) for at, finding in zip(contacts, findings, strict=True)]
+        return "".join(f"; {text}" for text in diagnoses)
 
     async def _ask_to_join(self, contact: str | Address, timeout_s: float) -> None:
-        """One request. It may be answered by the master directly; asking twice harms nothing."""
+        """Send one join request and install the view in the reply, which may come from the master. It is idempotent."""
         state, join = self._state, self._state.join_request()
         founding = state.view.founding
         try:
@@ -220,10 +225,12 @@ class Admission:
         self._adopt(view, str(master))
 
     def refused(self, error: AlreadyExists) -> GoStoreError:
-        """A name that is taken, or only by ourselves: let in by an earlier request, never told, and dead since.
+        """Handle a "name is taken" rejection of a join, and return the error to raise (``Unavailable`` means retry).
 
-        Then the incarnation is of this life, and an earlier request there was; a node that comes for the first time
-        under a name that was here is another one, or has lost its data.
+        The name may be taken by this node itself: an earlier request admitted it, the reply was lost, and it was then
+        declared dead. In that case the node has sent a request before and the reported incarnation belongs to its
+        current run, so it increases its incarnation and retries. If the first request is rejected, the name belongs to
+        another node, or this node has lost its data.
         """
         state, known = self._state, error.details.get("incarnation")
         if (
@@ -240,17 +247,20 @@ class Admission:
             )
         self._taken = bool(error.details.get("live"))
         if self._new and self._taken:
-            # It is the successor of one that was not missed yet; or that one lives, and this one gives up in the end.
+            # Either the predecessor's failure is not detected yet, or it is alive and this node will time out.
             return Unavailable(error.message)
         return error
 
 
 def replaced(known: Member | None, join: Join) -> Depart | None:
-    """What the master has to decide before it lets a node in whose name had another data directory: that one is gone.
+    """Return the removal that must be committed before a node joins under a known name with a new data directory.
 
-    With it went what it had promised, so the newcomer is another member under the old name. ``known``: the member of
-    this name. Raises :class:`AlreadyExists` while that one may still live, and when it is the later one, and
-    :class:`BadRequest` if the directory itself was removed: what it gave away must not count as its copies again.
+    The votes and log entries of the old member were lost with its directory, so the joining node is a different member
+    under the old name. ``known`` is the member with this name. Returns ``None`` if no removal is needed.
+
+    Raises :class:`AlreadyExists` if the old member may still be alive or has at least the same incarnation. Raises
+    :class:`BadRequest` if the joining directory itself was removed from the cluster, because the data that it handed
+    over must not count as replicas again.
     """
     if known is not None and known.state is NodeState.LEFT and known.disk == join.disk != "":
         raise BadRequest(
@@ -268,9 +278,9 @@ def replaced(known: Member | None, join: Join) -> Depart | None:
 
 
 def all_offline(view: View) -> View:
-    """The view of a restarted node: the former members, none of them known to be online.
+    """Return the view with which a restarted node begins: its saved view with every live member marked offline.
 
-    It keeps the epoch and has no history (digest 0), so that whatever is real supersedes it.
+    The result keeps the epoch but has digest 0, so the running cluster's view of the same epoch supersedes it.
     """
     members = {
         name: member.to(NodeState.OFFLINE) if member.state in LIVE else member for name, member in view.members.items()

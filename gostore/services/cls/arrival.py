@@ -1,19 +1,20 @@
-"""The arrival of a node whose data directory has never been a member's: what does the cluster know of its name?
+"""The first start with an empty data directory: finds out whether a cluster already knows the node's name.
 
-There are three cases, and the directory alone cannot tell them apart. The node is new. Or it was a member and has lost
-its disk: then its cluster exists, and it must neither found another one nor speak as if it had only restarted. Or
-another node of this name runs, and this one was started by mistake.
+The directory alone cannot distinguish three cases. The node may be new. It may be a member that has lost its disk; its
+cluster then exists, and it must neither bootstrap another one nor act as if it had only restarted. Or another node with
+this name may be running, and this one was started by mistake.
 
-So it asks, before it opens anything under its own name, through an endpoint with a name of its own making:
+So before the node uses its own name, it makes inquiries through a temporary endpoint with a random name.
 
-*With contacts* (``join``), these. An answer says in which incarnation the name was last used; the node begins above it,
-because the others hear only the latest life of a name. When no answer arrives in time, it begins at an incarnation made
-of the clock, which is above all that a cluster counts.
+*With contacts* (``join``), it queries them. A reply gives the incarnation in which the name was last used. The node
+starts above it, because peers accept messages only from the latest incarnation of a name. If no reply arrives in time,
+the node derives an incarnation from the clock, which is higher than any that a cluster reaches by counting.
 
-*Without contacts* it would found a cluster. Members of an existing one keep trying to reach those who are offline; so
-it listens at its address for a while. Who calls it by its name is asked, and becomes its contact.
+*Without contacts*, it would bootstrap a cluster. The members of an existing cluster keep pinging offline members, so
+the node first listens at its address for a while. It queries any node that addresses it by name, and joins the cluster
+of that node.
 
-``cls.arrival_s`` bounds all this. A launcher that makes a new cluster sets it to 0.
+The setting ``cls.arrival_s`` limits the time for all this. A launcher that creates a new cluster sets it to 0.
 """
 
 from __future__ import annotations
@@ -30,33 +31,41 @@ from gostore.core.errors import AlreadyExists, GoStoreError, UnknownService
 from gostore.env import Env
 
 ANSWER_S: Final = 0.5
-"""A contact may take this long before the next one is asked."""
+"""The timeout in seconds of a query to one contact, after which the next contact is tried."""
 
 PAUSE_S: Final = 0.05
-"""Between two rounds of questions, and two looks at who called."""
+"""The pause in seconds between two rounds of queries, or between two checks for incoming calls."""
 
 INCARNATIONS_APART: Final = 10_000
-"""A new directory begins so far above the last known incarnation, for clocks may have been set back."""
+"""How far above the last known incarnation a new data directory starts, in case clocks have been set back."""
 
 INCARNATIONS_A_S: Final = 1000
-"""A new directory begins above what the clock says, too: lives of which the members' list knows nothing (in a cluster
-that was founded by mistake) may have been heard, in far higher incarnations."""
+"""The factor that converts wall-clock seconds into a lower bound for the incarnation of a new data directory.
+
+Peers may have seen far higher incarnations than the member list records, from a cluster that was bootstrapped by
+mistake.
+"""
 
 ALIVE: Final = ("joining", "connecting", "online", "disconnecting", "leaving")
 INQUIRY: Final = "inquiry-"
 
 
 class Arrival(NamedTuple):
-    """``above``: begin above this incarnation. ``contacts``: HOST:PORT of members to join through."""
+    """The result of the inquiry that a node with an empty data directory makes before it joins.
+
+    The node must start with an incarnation greater than ``above``. ``contacts`` holds the HOST:PORT of members to join
+    through.
+    """
 
     above: int
     contacts: tuple[str, ...]
 
 
 async def arrive(env: Env, config: NodeConfig) -> Arrival:
-    """Find out; takes ``config.cls.arrival_s`` at most, and one round trip when a node answers.
+    """Find out whether a cluster already knows this node's name, and return its minimum incarnation and contacts.
 
-    Raises :class:`AlreadyExists` when another node of this name runs.
+    Takes at most ``config.cls.arrival_s``, and one round trip if a node replies. Raises :class:`AlreadyExists` if
+    another node with this name is running.
     """
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + config.cls.arrival_s
@@ -67,7 +76,7 @@ async def arrive(env: Env, config: NodeConfig) -> Arrival:
 
 
 def _others(env: Env, config: NodeConfig) -> list[Address]:
-    """The contacts without this node itself, which may stand in a configuration that all nodes share."""
+    """Return the configured contacts except this node, which may be listed in a configuration that all nodes share."""
     own = (config.host, config.advertise, env.own_address(config.host))
     contacts = [Address(*split_host_port("join", entry), 0) for entry in config.join]
     return [contact for contact in contacts if contact.tcp_port != config.tcp_port or contact.host not in own]
@@ -82,13 +91,13 @@ async def _ask_contacts(
             try:
                 status = await _status(asker, contact)
             except UnknownService:
-                heard = True  # it arrives itself just now
+                heard = True  # The contact is itself still starting with an empty directory.
             except GoStoreError as error:
                 env.log.debug("%s does not answer yet: %s", contact, error)
             else:
                 heard = True
                 if status["epoch"]:
-                    return Arrival(await _judge(env, config, asker, status), config.join)
+                    return Arrival(await _incarnation_floor(env, config, asker, status), config.join)
         if asyncio.get_running_loop().time() >= deadline_s:
             return Arrival(0 if heard else _by_clock(env), config.join)
         await asyncio.sleep(PAUSE_S)
@@ -104,12 +113,12 @@ async def _listen(env: Env, config: NodeConfig, asker: Endpoint, deadline_s: flo
                 try:
                     status = await _status(asker, address)
                 except GoStoreError:
-                    continue  # a client, or a node that is as new as this one
+                    continue  # It is a client, or a node that is as new as this one.
                 if env.name in status["members"]:
-                    above = await _judge(env, config, asker, status)
+                    above = await _incarnation_floor(env, config, asker, status)
                     contacts = _addresses(member for other, member in status["members"].items() if other != env.name)
                     return Arrival(above, contacts)
-    return Arrival(1, ())  # the listener has spoken as this node in incarnation 1
+    return Arrival(1, ())  # The listener has used this node's name with incarnation 1.
 
 
 async def _status(asker: Endpoint, at: Address) -> Mapping[str, Any]:
@@ -117,8 +126,8 @@ async def _status(asker: Endpoint, at: Address) -> Mapping[str, Any]:
     return status
 
 
-async def _judge(env: Env, config: NodeConfig, asker: Endpoint, status: Mapping[str, Any]) -> int:
-    """The highest incarnation that this name may have used; 0 when it is new."""
+async def _incarnation_floor(env: Env, config: NodeConfig, asker: Endpoint, status: Mapping[str, Any]) -> int:
+    """Return the highest incarnation that this node's name may have used according to ``status``, or 0 if it is new."""
     known = status["members"].get(env.name)
     if known is None:
         return 0
@@ -150,29 +159,31 @@ async def _is_there(env: Env, asker: Endpoint, address: Address) -> bool:
 
 
 def _addresses(members: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
-    found = []
+    addresses = []
     for member in members:
         if member["state"] != "left":
             host, tcp_port, _ = member["address"]
-            found.append(f"[{host}]:{tcp_port}" if ":" in host else f"{host}:{tcp_port}")
-    return tuple(found)
+            addresses.append(f"[{host}]:{tcp_port}" if ":" in host else f"{host}:{tcp_port}")
+    return tuple(addresses)
 
 
 class _Nobody:
+    """A resolver that knows no addresses, for the temporary endpoints."""
+
     def address(self, name: str) -> Address | None:
         return None
 
 
 @asynccontextmanager
 async def _open(env: Env, config: NodeConfig, name: str) -> AsyncIterator[Endpoint]:
-    """An endpoint for a while, with the node's secret and without services; at its address when it has its name."""
+    """Open a temporary endpoint without services. It binds the node's ports only if ``name`` is the node's name."""
     own = Env(
         name, env.clock, env.rng, env.disk, env.log, own_address=env.own_address, entropy=env.entropy, aes=env.aes
     )
     ports = (0, 0)
     if name == env.name:
         ports = (config.tcp_port, config.udp_port)
-        # Closed with this endpoint, so not the very ones that the node needs afterwards.
+        # Duplicate the sockets, because this endpoint closes them and the node needs the originals afterwards.
         own.sockets = {kind: env.sockets[kind].dup() for kind in ("tcp", "udp") if kind in env.sockets}
     endpoint = Endpoint(
         own, cluster=config.cluster, secret=config.secret, host=config.host, tcp_port=ports[0], udp_port=ports[1],

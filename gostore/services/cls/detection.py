@@ -1,4 +1,4 @@
-"""The driver of the failure detector and of gossip: one timer, casts out, effects performed."""
+"""The asyncio driver of the SWIM failure detector and of gossip: runs their timer and performs their effects."""
 
 from __future__ import annotations
 
@@ -17,33 +17,36 @@ from gostore.services.cls.state import State
 from gostore.services.cls.swim import Message, Rumour
 
 SOUGHT_MAX: Final = 64
-"""Lost members that the master calls in each period; without a master, everybody does. One that comes back without its
-disk, and without contacts, listens for ``cls.arrival_s`` before it takes itself for the first of a new cluster."""
+"""The maximum offline members that the master pings per period. While there is no master, all nodes ping some.
+
+A member that returns without its disk and without contacts listens for these pings for ``cls.arrival_s``, before it
+concludes that it is the first node of a new cluster.
+"""
 
 NOT_TIMED: Final = (0, 0.0)
-"""In place of a ping: no ping has the number 0."""
+"""A (sequence number, send time) that matches no ping, so that the member's next ack is not used as an RTT sample."""
 
 
 def to_wire(item: Item[NodeEvent]) -> list[Any]:
-    """``[epoch, event, path]``: the epoch stands in front, so that a duplicate need not be read."""
+    """Serialize a gossip item as ``[epoch, event, path]``. The epoch is first so that duplicates need no decoding."""
     return [item.event.epoch, item.event.to_wire(), list(item.path)]
 
 
 def from_wire(wire: Any) -> Item[NodeEvent]:
-    """Raises ``ValueError`` on anything that :func:`to_wire` did not make."""
+    """Deserialize a gossip item. Raises ``ValueError`` for anything that :func:`to_wire` did not produce."""
     match wire:
         case [int(epoch), event, [*path]] if all(isinstance(name, str) for name in path):
             item = Item(NodeEvent.from_wire(event), tuple(path))
             if item.event.epoch == epoch:
                 return item
-    raise ValueError(f"not an event on its way: {wire!r:.200}")
+    raise ValueError(f"not a gossiped event: {wire!r:.200}")
 
 
 class Detection:
-    """The part of one node's membership that talks all the time, a little.
+    """Runs one node's failure detector and gossip: feeds them messages and timer ticks, and performs their effects.
 
-    ``wake_leader``: called when a member was found dead, or turned out not to be. ``pull``: fetches the whole view of a
-    member. ``rejoin``: called in every turn; lets an expelled node join again.
+    The callback ``wake_leader`` is called when a member is found dead or a suspicion is cleared. ``pull`` fetches the
+    whole view from a member. ``rejoin`` is called on every tick, and lets the node rejoin if it was declared dead.
     """
 
     def __init__(
@@ -62,16 +65,19 @@ class Detection:
         self._pull = pull
         self._rejoin = rejoin
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_due_s = 0.0  # uvloop gives a handle without `when()` for a time that has passed
+        self._timer_due_s = 0.0  # For a time in the past, uvloop returns a handle without `when()`.
         self._seek_s = math.inf
         self._ceiling = 0
         self._messages = 0
         self._pinged: dict[str, tuple[int, float]] = {}
-        """Member -> (number, when) of the first ping since its last answer. Only the answer to that one is timed: later
-        ones may have met a member that was away, and must be greeted first."""
+        """For each member, the (sequence number, send time) of the first ping since its last ack.
+
+        Only the ack of that ping is used as an RTT sample. Later pings may reach a member that was away and needs a
+        handshake first.
+        """
 
     async def begin(self) -> None:
-        """Raises as :func:`reserve_incarnations`."""
+        """Start the detector and reserve a block of incarnations. Raises as :func:`reserve_incarnations` does."""
         self.swim.begin(self._state.now_s())
         self._ceiling = await reserve_incarnations(self._state.env, self.swim.incarnation)
 
@@ -80,14 +86,14 @@ class Detection:
             self._timer.cancel()
 
     def statistics(self) -> dict[str, int]:
-        found = {"messages": self._messages}
-        found.update({f"swim_{key}": count for key, count in self.swim.counts.items()})
-        found["swim_health"] = self.swim.health
-        found.update({f"gossip_{key}": count for key, count in self.gossip.counts.items()})
-        return found
+        counters = {"messages": self._messages}
+        counters.update({f"swim_{key}": count for key, count in self.swim.counts.items()})
+        counters["swim_health"] = self.swim.health
+        counters.update({f"gossip_{key}": count for key, count in self.gossip.counts.items()})
+        return counters
 
     def arm(self) -> None:
-        """One timer for both cores; to be called after each of them was given something."""
+        """Set the shared timer to the next deadline of the detector or gossip. Call this after either gets an input."""
         if not self._state.running:
             return
         due_s = min(self.swim.due_s, self.gossip.due_s, self._seek_s)
@@ -117,19 +123,20 @@ class Detection:
         self.arm()
 
     def _seek(self, now_s: float) -> None:
-        """Call the lost, at the least period of the detector: its own grows while no node answers."""
+        """Ping offline members once per base period. The detector's own period grows while no node replies."""
         state = self._state
         sought = state.leads or not state.is_member or state.acting_master() is None
-        # Without a master everybody calls: all of the lost within eight periods, not to flood a large cluster.
+        # Without a master every node pings, spread over eight periods so that a large cluster is not flooded.
         calls = self.swim.seek(SOUGHT_MAX if state.leads else 1 + len(state.view.members) // 8) if sought else []
         self.perform(calls)
         self._seek_s = now_s + state.tunables.period_s if calls else math.inf
 
     def probed(self, source: str, kind: str, seq: int, epoch: int, rumours: list[Any], target: str = "") -> None:
-        """A probe, or an answer to one, came in. Raises :class:`BadRequest`.
+        """Handle an incoming probe or probe reply. Raises :class:`BadRequest` if it is malformed.
 
-        Only a member answers, and refutes: who merely bears a member's name (it restarted and is not back yet, or is
-        another node that wants this name) must not speak for it. But it hears who answers, or it would accuse all.
+        Only a member replies to probes and refutes suspicions. A node that merely has a member's name must not speak
+        for it: it has restarted and not yet rejoined, or it is another node that wants the name. It still processes
+        acks, because it would otherwise suspect every peer.
         """
         is_member = self._state.is_member
         if not (is_member or kind == swim.ACK):
@@ -141,7 +148,8 @@ class Detection:
         now_s = self._state.now_s()
         if kind == swim.ACK and (pinged := self._pinged.pop(source, None)) is not None and pinged[0] == seq:
             if self._timer is not None:
-                self._pace.late(self._timer_due_s, now_s)  # first: this process may have been suspended itself
+                # Record the lag first: this process itself may have been suspended.
+                self._pace.late(self._timer_due_s, now_s)
             self._pace.answered(now_s - pinged[1], now_s, source)
         self.perform(self.swim.receive(source, message, now_s))
         if is_member:
@@ -149,20 +157,20 @@ class Detection:
         self.arm()
 
     def news(self, items: Sequence[Any]) -> list[Item[NodeEvent]]:
-        """What of the items that came in was not seen yet. Raises :class:`BadRequest`."""
+        """Deserialize and return the received gossip items that were not seen before. Raises :class:`BadRequest`."""
         try:
             return [from_wire(wire) for wire in items if not self.gossip.is_duplicate(wire[0])]
         except (ValueError, TypeError, IndexError) as error:
             raise BadRequest(f"event: {error}") from None
 
     def told_of(self, source: str, name: str, incarnation: int) -> None:
-        """A peer told us, as the master, that it suspects a member."""
+        """Handle a report, sent by ``source`` to this node as the master, that it suspects the member ``name``."""
         if self._state.running:
             self.perform(self.swim.hear(Rumour(name, swim.SUSPECT, incarnation, (source,)), self._state.now_s()))
             self.arm()
 
     def track(self, member: Member) -> None:
-        """Keep the detector at what the view says."""
+        """Start or stop monitoring a member in the failure detector, according to its state in the view."""
         if member.name == self._state.name:
             return
         self._pinged[member.name] = NOT_TIMED
@@ -172,12 +180,12 @@ class Detection:
             self.swim.remove(member.name, lost=member.state is NodeState.OFFLINE)
 
     def rise(self, above: int) -> None:
-        """This node comes back in an incarnation above this one."""
+        """Increase this node's incarnation to a value greater than ``above``, reserving more on disk if necessary."""
         self.swim.rise(above)
         self._extend_incarnations()
 
     def perform(self, effects: Sequence[swim.Effect]) -> None:
-        """What the detector wants done."""
+        """Perform the effects that the failure detector returned: send messages, publish events and wake the leader."""
         state, events = self._state, self._state.env.events
         for effect in effects:
             match effect:
@@ -195,12 +203,12 @@ class Detection:
                         self._cast(master, "report", name, incarnation)
                 case swim.Cleared(name, incarnation):
                     events.publish("refute", member=name, incarnation=incarnation)
-                    self._wake_leader()  # it may be a master that can vote now
+                    self._wake_leader()  # The member may be a master that can now vote.
                 case swim.Refuted(incarnation):
                     events.publish("refute", member=state.name, incarnation=incarnation)
                     self._extend_incarnations()
                 case swim.Died(name):
-                    # Again: a group may have gone quiet behind it since it was suspected.
+                    # Wake the groups again: one that it leads may have become quiescent since the suspicion.
                     state.look_for_leaders(name)
                     self._wake_leader()
 

@@ -1,20 +1,20 @@
-"""Dissemination of the master's events to all. Pure: items and the time go in, effects come out.
+"""Gossip dissemination of committed membership events. It is pure: it takes items and the time, and returns effects.
 
 Theory of operation
 ===================
-Demers et al.: "Epidemic Algorithms for Replicated Database Maintenance" (PODC 1987). Two of its mechanisms:
+It uses two mechanisms of Demers et al.: "Epidemic Algorithms for Replicated Database Maintenance" (PODC 1987).
 
-*Rumour mongering* (1.4) is quick. A node that learns a new event sends it to ``fanout`` others at once, and to as many
-again every period, until it was told a number of times logarithmic in the members; then interest is lost. An item
-carries the *path* it took, the names of all who passed it on, for people who study it (and it is not sent back to its
-last hops). An event that was seen is a duplicate and goes no further.
+*Rumour mongering* (1.4) is fast. A node that learns a new event sends it to ``fanout`` others immediately, and to as
+many again every period. It stops after a number of transmissions that is logarithmic in the number of members. An item
+carries its *path*, the names of all nodes that forwarded it. The path is there for study, and keeps the item from being
+sent back to its last hops. An event that was seen before is a duplicate and is not forwarded.
 
-*Anti-entropy* (1.3) is sure. Every probe carries the epoch of the sender's view. Who hears of a later one than its
-own, and does not get there by rumours within ``patience_s``, *pulls* the whole state.
+*Anti-entropy* (1.3) is reliable. Every probe carries the epoch of the sender's view. A node that sees a later epoch
+than its own, and does not catch up through rumours within ``patience_s``, *pulls* the whole view.
 
-Only what the masters have committed is spread, so there is one event of an epoch. Events take effect in order. One that
-comes too early is held until its predecessors are here. One whose number would fit, but which does not continue what is
-here (a view that was read from the disk, and is none of the running cluster), makes a member pull.
+Only events that the masters have committed are spread, so each epoch has one event. Events are applied in order: one
+that arrives early is buffered until its predecessors have arrived. If an event has the next epoch but does not continue
+the local view's digest (the view was read from disk and is not one of the running cluster), the member pulls.
 """
 
 from __future__ import annotations
@@ -28,23 +28,23 @@ from typing import Final, Generic, Protocol, TypeVar
 from gostore.core.ports import Rng
 
 Version = tuple[int, int]
-"""(epoch, digest) of a view: the digest of a view that was only read from the disk is 0."""
+"""The (epoch, digest) of a view. A view that was only read from disk has the digest 0."""
 
 SEEN_MAX: Final = 1024
-"""Events remembered to know duplicates; many more than are under way at a time."""
+"""The number of events remembered to detect duplicates. It far exceeds the number in flight at any time."""
 
 HELD_MAX: Final = 64
-"""Events that came too early; beyond, the latest is dropped (a pull brings it back)."""
+"""The maximum out-of-order events that are buffered. Beyond it, the highest epoch is dropped; a pull recovers it."""
 
 QUEUE_MAX: Final = 256
-"""Events being told; beyond, the oldest is told no further."""
+"""The maximum events queued for gossiping. Beyond it, the oldest event is no longer sent."""
 
 PATH_MAX: Final = 32
-"""Names kept of a path, the first ones. A path is about log(members) long."""
+"""The maximum node names recorded in an item's path; the first hops are kept. A path has about log(members) hops."""
 
 
 class Numbered(Protocol):
-    """An event: it turns the view of version (epoch - 1, previous) into that of (epoch, digest)."""
+    """The interface of a gossiped event, which turns the view (epoch - 1, previous) into the view (epoch, digest)."""
 
     @property
     def epoch(self) -> int: ...
@@ -59,22 +59,29 @@ E = TypeVar("E", bound=Numbered)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GossipTunables:
-    """Time constants in seconds, counts without a unit."""
+    """The tuning parameters of gossip. Times are in seconds."""
 
     period_s: float
-    """Between two tellings. The last of n members hears of an event after about ``log(n) / log(fanout + 1)`` hops; the
-    first hop of each member waits for nothing, so the period matters when messages are lost."""
+    """The interval between two gossip rounds.
+
+    An event reaches the last of n members after about ``log(n) / log(fanout + 1)`` hops. Each member forwards a new
+    event immediately, so the period matters only when messages are lost.
+    """
     fanout: int = 3
-    """Members told per period. More: fewer hops, more duplicates."""
+    """The number of members sent to per round. A larger value means fewer hops but more duplicates."""
     retransmit: float = 2.0
-    """An event is told ``retransmit x ln(members + 1)`` times by each. With c tellings a member misses it with about
-    e^-c; anti-entropy finds those."""
+    """The retransmission factor: each member sends an event ``retransmit x ln(members + 1)`` times.
+
+    With c transmissions per member, a member misses the event with a probability of about e^-c. Anti-entropy repairs
+    such misses.
+    """
     items_per_message_max: int = 16
-    """About 150 bytes each for one member's change: 16 are a datagram of 2.4 kB."""
+    """The maximum events per message. One member's change takes about 150 bytes, so 16 make a datagram of 2.4 kB."""
     patience_s: float
-    """Wait for rumours before pulling the state. About two periods: a pull costs the whole state."""
+    """How long a lagging node waits for rumours before it pulls the whole view, which is costly: about two periods."""
 
     def tellings(self, members: int) -> int:
+        """Return how many times each member transmits an event in a cluster of this size."""
         return math.ceil(self.retransmit * math.log(members + 1))
 
 
@@ -86,7 +93,7 @@ PROFILES: Final[dict[str, GossipTunables]] = {
 
 @dataclass(frozen=True, slots=True)
 class Item(Generic[E]):
-    """An event on its way; ``path``: who passed it on, the master first."""
+    """An event being gossiped, with the ``path`` of nodes that forwarded it, starting with the master."""
 
     event: E
     path: tuple[str, ...]
@@ -94,7 +101,7 @@ class Item(Generic[E]):
 
 @dataclass(frozen=True, slots=True)
 class Deliver(Generic[E]):
-    """Apply this event now; ``path`` ends with this member."""
+    """The effect "apply this event now". ``path`` lists the nodes that forwarded it and ends with this member."""
 
     event: E
     path: tuple[str, ...]
@@ -102,18 +109,22 @@ class Deliver(Generic[E]):
 
 @dataclass(frozen=True, slots=True)
 class Tell(Generic[E]):
+    """The effect "send these gossip items to the member ``to``"."""
+
     to: str
     items: tuple[Item[E], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Pull:
-    """Ask ``source`` for the whole state, which is later than ours."""
+    """The effect "fetch the whole view from ``source``", whose view is newer than this member's."""
 
     source: str
 
 
 class _Queued(Generic[E]):
+    """An item that is being gossiped, with the number of transmissions ``left``."""
+
     __slots__ = ("item", "left")
 
     def __init__(self, item: Item[E], left: int) -> None:
@@ -122,7 +133,7 @@ class _Queued(Generic[E]):
 
 
 class Gossip(Generic[E]):
-    """The dissemination of one member. Call :meth:`tick` at :attr:`due_s`."""
+    """The gossip state machine of one member. Call :meth:`tick` at :attr:`due_s`."""
 
     def __init__(self, name: str, tunables: GossipTunables, rng: Rng) -> None:
         self.name = name
@@ -139,12 +150,12 @@ class Gossip(Generic[E]):
         self.counts = dict.fromkeys(("told", "delivered", "duplicates", "stale", "held", "unfit", "pulls"), 0)
 
     def publish(self, event: E, members: int, now_s: float) -> None:
-        """Spread an event of our own, which is applied here already. ``members``: how many there are to tell."""
+        """Start spreading an event that this node created and has already applied. ``members`` is the cluster size."""
         self._is_new(event.epoch)
         self._enqueue(Item(event, (self.name,)), members, now_s)
 
     def is_duplicate(self, epoch: int) -> bool:
-        """Whether this event was seen already; one that was is counted, and need not be received."""
+        """Return whether the event of this epoch was seen before, and if so count it. It can then be discarded."""
         seen = epoch in self._seen
         self.counts["duplicates"] += seen
         return seen
@@ -152,7 +163,7 @@ class Gossip(Generic[E]):
     def receive(
         self, source: str, items: Sequence[Item[E]], version: Version, members: int, now_s: float
     ) -> list[Deliver[E] | Pull]:
-        """What arrived from ``source``; ``version`` is that of our view. Deliveries are in the order to apply them."""
+        """Process items from ``source``, given the local view's ``version``. Deliveries come in epoch order."""
         effects: list[Deliver[E] | Pull] = []
         for item in sorted(items, key=lambda item: item.event.epoch):
             event = item.event
@@ -165,30 +176,30 @@ class Gossip(Generic[E]):
             elif event.previous == version[1]:
                 version = self._deliver(item, members, now_s, effects)
             else:
-                effects.append(self._give_back(event, source))
+                effects.append(self._reject_and_pull(event, source))
         self._release(version, members, now_s, effects)
         return effects
 
     def heard(self, source: str, theirs: int, ours: int, now_s: float) -> None:
-        """A probe or its answer said at which epoch ``source`` is."""
+        """Record that a probe or ack showed ``source`` at epoch ``theirs``. Schedule a pull if ``ours`` is older."""
         if theirs > ours and (self._behind is None or theirs > self._behind[0]):
             if self._behind is None:
                 self._pull_s = now_s + self.tunables.patience_s
             self._behind = (theirs, source)
 
     def adopted(self, version: Version, members: int, now_s: float) -> list[Deliver[E] | Pull]:
-        """Our view came as a whole: what was held and follows it is delivered."""
+        """Deliver the buffered events that follow ``version``, after the node has installed a whole view."""
         effects: list[Deliver[E] | Pull] = []
         self._release(version, members, now_s, effects)
         return effects
 
     @property
     def due_s(self) -> float:
-        """When :meth:`tick` is to be called next; infinity when there is nothing to do."""
+        """The time at which to call :meth:`tick` next, or infinity if there is nothing to do."""
         return min(self._tell_s, self._pull_s)
 
     def tick(self, peers: Sequence[str], now_s: float) -> list[Tell[E] | Pull]:
-        """``peers``: whom to tell, without ourselves."""
+        """Return the gossip messages and the pull that are due. ``peers`` lists the other live members."""
         effects: list[Tell[E] | Pull] = []
         if self._pull_s <= now_s:
             self._pull_s = math.inf
@@ -218,8 +229,8 @@ class Gossip(Generic[E]):
             self._seen.pop(dropped.epoch, None)
         self.heard(source, item.event.epoch, 0, now_s)
 
-    def _give_back(self, event: E, source: str) -> Pull:
-        """It does not continue what is here: the whole is pulled. It may come again."""
+    def _reject_and_pull(self, event: E, source: str) -> Pull:
+        """Discard an event that does not continue the local view, and pull the whole view. The event may come again."""
         self.counts["unfit"] += 1
         self._seen.pop(event.epoch, None)
         self._behind = None
@@ -234,11 +245,11 @@ class Gossip(Generic[E]):
         return event.epoch, event.digest
 
     def _release(self, version: Version, members: int, now_s: float, effects: list[Deliver[E] | Pull]) -> None:
-        """Deliver what was held and follows now; forget what was overtaken."""
-        while (found := self._held.pop(version[0] + 1, None)) is not None:
-            item, source = found
+        """Deliver the buffered events that now follow ``version``, and discard those that are obsolete."""
+        while (buffered := self._held.pop(version[0] + 1, None)) is not None:
+            item, source = buffered
             if item.event.previous != version[1]:
-                effects.append(self._give_back(item.event, source))
+                effects.append(self._reject_and_pull(item.event, source))
                 break
             version = self._deliver(item, members, now_s, effects)
         for epoch in [epoch for epoch in self._held if epoch <= version[0]]:
@@ -271,7 +282,7 @@ class Gossip(Generic[E]):
         return effects
 
     def _targets(self, peers: Sequence[str]) -> list[str]:
-        """The next of a shuffled round of all peers: a small cluster is told completely before anybody twice."""
+        """Return the next ``fanout`` peers in a shuffled round-robin, so that all are reached before any repeats."""
         known = frozenset(peers)
         targets: list[str] = []
         for _ in range(2):

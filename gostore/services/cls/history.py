@@ -1,10 +1,10 @@
-"""What a node keeps of the cluster over a restart: its incarnation, the mark of its disk, and the events it has seen.
+"""The membership state that a node persists across restarts: its incarnation, its disk id and the events it has seen.
 
-The events are records of group :data:`GROUP` in the node's log, with now and then a snapshot of the whole view. The
-group's index counts records; the epoch is in the record, because a view that was pulled may skip epochs.
+The events are records of group :data:`GROUP` in the node's write-ahead log, with an occasional snapshot of the whole
+view. The group's index counts records. The epoch is stored in the record, because a pulled view may skip epochs.
 
-Formats: a record's kind is its format, a later format is another kind. A later file of the incarnation begins with
-``v`` and its version.
+A record's kind identifies its format, so a later format uses another kind. A later format of the incarnation file
+begins with ``v`` and its version.
 """
 
 from __future__ import annotations
@@ -26,25 +26,26 @@ EVENT: Final = 1
 SNAPSHOT: Final = 2
 
 EVENTS_PER_SNAPSHOT: Final = 64
-"""More: fewer snapshots (about 100 bytes a member each); fewer: a quicker start."""
+"""Events logged between two snapshots of the view (about 100 bytes per member). A smaller value speeds up the start."""
 
 INCARNATIONS_PER_LIFE: Final = 1000
-"""A node's life takes a block of incarnations, so that raising one (to refute a suspicion) needs no write."""
+"""The size of the block of incarnations that a node reserves on disk, so that refuting a suspicion needs no write."""
 
 INCARNATIONS_LEFT_MIN: Final = 100
-"""With fewer left in the block the next one is reserved."""
+"""The next block of incarnations is reserved when fewer than this many remain in the current one."""
 
 MARK_BITS: Final = 60
-"""Of the mark of a disk: two of a million disks have the same one once in a million clusters."""
+"""The random bits in a disk id. Among a million disks, two ids collide with a probability of about one in a million."""
 
 _FILE: Final = "incarnation"
 
 
 async def next_incarnation(env: Env, above: int = 0) -> int:
-    """The first incarnation of a new life: above all that this data directory has ever used; on the medium.
+    """Durably reserve a block of incarnations for this run of the node, and return the first.
 
-    The first life begins at 1, the second at 1001. ``above``: what others have used under this name. Raises
-    :class:`Corrupt` when the file is damaged and :class:`Unavailable` when the disk fails.
+    The result is greater than any incarnation that this data directory has used: the first run begins at 1, the second
+    at 1001. It is also greater than ``above``, the highest that other directories have used under this name. Raises
+    :class:`Corrupt` if the file is damaged and :class:`Unavailable` if the disk fails.
     """
     used, mark = _read(env)
     used = max(used, above)
@@ -53,9 +54,9 @@ async def next_incarnation(env: Env, above: int = 0) -> int:
 
 
 async def reserve_incarnations(env: Env, used: int) -> int:
-    """Extend this life's block when ``used`` is near its end; returns the highest that may be used.
+    """Extend the reserved block of incarnations if ``used`` is near its end, and return the highest usable one.
 
-    Raises as :func:`next_incarnation`.
+    Raises the same errors as :func:`next_incarnation`.
     """
     ceiling, mark = _read(env)
     while ceiling - used < INCARNATIONS_LEFT_MIN:
@@ -65,17 +66,16 @@ async def reserve_incarnations(env: Env, used: int) -> int:
 
 
 def mark_of_disk(env: Env) -> str:
-    """What tells this data directory from all others: random, made with the first incarnation, and never changed.
+    """Return the disk id, which distinguishes this data directory from all others, or "" if it has none yet.
 
-    Empty before there is one.
-
-    Raises as :func:`next_incarnation`.
+    The id is random, is created with the first incarnation, and never changes. Raises the same errors as
+    :func:`next_incarnation`.
     """
     return _read(env)[1]
 
 
 def _read(env: Env) -> tuple[int, str]:
-    """The highest incarnation that was reserved and the mark; 0 and nothing in an empty directory."""
+    """Return the highest reserved incarnation and the disk id, or ``(0, "")`` for an empty data directory."""
     try:
         content = env.disk.read_bytes(_FILE)
     except FileNotFoundError:
@@ -88,7 +88,9 @@ def _read(env: Env) -> tuple[int, str]:
             return int(number), mark
         case [version, *_] if version.startswith("v"):
             raise NotSupported(f"{_FILE} has format {version:.20}, a newer one: run the release that wrote it")
-    raise Corrupt(f"{_FILE} holds {text!r:.40}; expected a number and a mark. Restore it, or join under another name")
+    raise Corrupt(
+        f"{_FILE} holds {text!r:.40}; expected a number and a disk id. Restore it, or join under another name"
+    )
 
 
 async def _write(env: Env, ceiling: int, mark: str) -> None:
@@ -110,7 +112,7 @@ async def _write(env: Env, ceiling: int, mark: str) -> None:
 
 
 class History:
-    """The events of one node in its log."""
+    """The membership events and view snapshots that one node has persisted in its write-ahead log."""
 
     def __init__(self, wal: Wal) -> None:
         self._wal = wal
@@ -118,13 +120,13 @@ class History:
 
     @property
     def empty(self) -> bool:
-        """Whether this node was never a member."""
+        """Whether no view was ever saved, which means that this node has never been a member."""
         return self._wal.last_index(GROUP) == 0
 
     def load(self, cache: RingCache) -> View | None:
-        """The last view that was saved, ``None`` for a new node.
+        """Replay the log and return the last saved view, or ``None`` for a new node.
 
-        Raises :class:`Corrupt`, and :class:`NotSupported` for records of another format.
+        Raises :class:`Corrupt` for a damaged record and :class:`NotSupported` for a record of another format.
         """
         view: View | None = None
         for record in self._wal.records(GROUP):
@@ -146,7 +148,10 @@ class History:
         return view
 
     def append_event(self, event: NodeEvent, view: View) -> None:
-        """``view``: the one that ``event`` leads to. Durable after :meth:`sync`; raises :class:`Unavailable`."""
+        """Append an event to the log, or a snapshot of the resulting ``view`` if one is due.
+
+        The record is durable only after :meth:`sync`. Raises :class:`Unavailable`.
+        """
         self._since_snapshot += 1
         if self._since_snapshot >= EVENTS_PER_SNAPSHOT or not self._wal.last_index(GROUP):
             self.append_view(view)
@@ -154,7 +159,7 @@ class History:
             self._append(event.to_wire(), EVENT)
 
     def append_view(self, view: View) -> None:
-        """A snapshot: what was before it is not needed any more."""
+        """Append a snapshot of the view, and truncate the records before it."""
         index = self._append(view.to_wire(), SNAPSHOT)
         self._wal.truncate_prefix(GROUP, index)
         self._since_snapshot = 0

@@ -1,6 +1,7 @@
-"""The leader's loop: gathers requests, gives the dead a last call, and lets the group commit what ``masters`` decides.
+"""The master's control loop: batches membership requests, confirms failures, and commits the resulting events.
 
-It runs on every node and is idle on all but the leader of the masters' group.
+:mod:`gostore.services.cls.masters` makes the decisions. The loop runs on every node, but is idle except on the leader
+of the masters' Raft group.
 """
 
 from __future__ import annotations
@@ -17,38 +18,41 @@ from gostore.services.cls.masters import Dead, Master, MembershipPlan, Request, 
 from gostore.services.cls.state import State
 
 REQUESTS_MAX: Final = 4096
-"""Requests that wait for the next event; more are refused as unavailable."""
+"""The maximum membership requests waiting for the next event. Further requests fail as unavailable."""
 
 BATCH_MAX: Final = 256
-"""Requests decided together; bounds the size of an event."""
+"""The maximum requests decided in one batch, which bounds the size of an event."""
 
 HANDOVERS_MAX: Final = 3
-"""How often one request may find that the leadership has just moved."""
+"""The maximum attempts at one request when the leadership keeps changing while it waits."""
 
 COMMIT_TIMEOUT_S: Final = 3.0
-"""An event that is not committed by then may still be: those who asked are told so, before they stop waiting."""
+"""Seconds to wait for an event to commit. Callers then learn that the outcome is unknown, before they time out."""
 
 LAST_CALL_PERIODS: Final = 2
-"""Those that were found dead get this long to answer. They make every declaration of a death wait so long."""
+"""The timeout of the final probe of a member found dead, in detector periods. It delays each declaration of a death."""
 
 PAUSE_PERIODS: Final = 2
-"""Between two tries of what did not succeed: to declare a death, to change the group."""
+"""The pause, in detector periods, before retrying a failed declaration of a death or a failed change of the group."""
 
 CATCH_UP_PAUSE_S: Final = 0.01
-"""Between two looks whether a new master has learned what there is."""
+"""The interval in seconds between two checks whether a new master has caught up with the log."""
 
 SPACING_S: Final = 0.000_5
-"""Per member, between two rounds of events: an event costs every member some messages, and in a large cluster it is
-cheaper to decide on many requests together. 2.5 ms for 5 members, 0.5 s for 1,000. Larger: fewer events, later."""
+"""The pause between two rounds of events, in seconds per member: 2.5 ms for 5 members, 0.5 s for 1,000.
+
+An event costs every member a few messages, so a large cluster gains from batching requests. A larger value means fewer
+but later events.
+"""
 
 Waiting = tuple[Request, "asyncio.Future[int]"]
 
 
 class Leader:
-    """The part of one node's membership that leads while this node is the leader of the masters' group.
+    """The part of the membership service that is active while this node leads the masters' Raft group.
 
-    ``vouch``: called with a member that was found dead and has answered the last call. ``refused_itself``: this node
-    leads, and may not be a member as it is.
+    The callback ``vouch`` is called with a member that was found dead but answered the final probe. ``refused_itself``
+    is called if this node leads but its own join request was rejected.
     """
 
     def __init__(
@@ -73,10 +77,10 @@ class Leader:
         self._pause_until_s = 0.0
         self._replicas = state.config.ring.replicas
         self._asked: tuple[int, int] | None = None
-        """The version of the view whose members were asked for their number of copies."""
+        """The version of the view whose members were last queried for their setting ``ring.replicas``."""
 
     def wake(self) -> None:
-        """The view or the group has changed, or a member was found dead: look what is to be done."""
+        """Trigger a round of the loop, because the view or the group has changed or a member was found dead."""
         self._wake.set()
 
     def stop(self, error: GoStoreError) -> None:
@@ -84,18 +88,21 @@ class Leader:
         self._refuse(error)
 
     def require(self, call: Call) -> None:
-        """Only the master goes on; others send the request to it. Raises :class:`Unavailable` when there is none."""
+        """Return if this node is the master, else redirect the call. Raises :class:`Unavailable` if there is none."""
         state = self._state
         if state.leads:
             return
         master = state.acting_master()
         if master is None or master == state.name:
-            raise self._nobody()
-        state.group.leave_quiet()  # who is asked may be quiet behind a leader that is dead
+            raise self._no_master_error()
+        state.group.leave_quiet()  # This replica may be quiescent while its leader is dead.
         call.redirect(master)
 
     async def decide(self, call: Call, request: Request) -> int:
-        """Let the master decide; the epoch in which it holds. Raises what refuses it, and redirects."""
+        """Queue a request for the master's decision, and return the epoch in which it has taken effect.
+
+        Redirects the call if this node is not the master. Raises the error with which the request is rejected.
+        """
         for _ in range(HANDOVERS_MAX):
             self.require(call)
             if len(self._requests) >= REQUESTS_MAX:
@@ -110,7 +117,7 @@ class Leader:
         raise Unavailable("the master is changing; try again later")
 
     async def run(self) -> None:
-        """For ever."""
+        """Run a round of the master's work each time the loop is woken, until the task is cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -124,13 +131,13 @@ class Leader:
                 await asyncio.sleep(SPACING_S * len(before.members))
 
     async def _lead(self) -> None:
-        """One round: who is dead, what was asked, who goes online, who is a master."""
+        """Run one round: confirm failures, decide on requests, bring members online and reconfigure the masters."""
         state = self._state
         if not state.leads:
             self._deaths = []
             self._refuse(NotOwner(f"{state.name} is not the master", owner=None))
             return
-        look_s = self._look_for_the_dead()
+        recheck_s = self._look_for_the_dead()
         if not await self._decide_all():
             self.wake()
             return
@@ -140,12 +147,12 @@ class Leader:
         if view.founders and self._replicas != view.rings[GLOBAL_RING].replicas and self._asked != view.version:
             state.background("replicas", self._change_replicas(view))
         due_s = self._master.due_s()
-        self._set_alarm(min((when_s for when_s in (look_s, due_s) if when_s is not None), default=None))
+        self._set_alarm(min((when_s for when_s in (recheck_s, due_s) if when_s is not None), default=None))
 
     async def _decide_all(self) -> bool:
-        """Commit event after event until nothing is left to decide; false when this node leads no longer.
+        """Commit events until nothing is left to decide. Return False if this node lost the leadership.
 
-        Raises what the group raises, and what refuses this node itself.
+        Raises the errors of the Raft group, and the error with which this node's own join is rejected.
         """
         state = self._state
         while state.leads:
@@ -155,12 +162,12 @@ class Leader:
             plan = self._plan([*own, *deaths, *(request for request, _ in batch)])
             if plan.event is not None:
                 try:
-                    taken = await state.group.propose(machine.pack(plan.event), state.now_s() + COMMIT_TIMEOUT_S)
+                    applied = await state.group.propose(machine.pack(plan.event), state.now_s() + COMMIT_TIMEOUT_S)
                 except GoStoreError as error:
                     _settle(batch, [error] * len(batch), 0)
                     raise
-                if not taken:
-                    # It was planned before all that the leaders before have committed was known here.
+                if not applied:
+                    # The event was planned before this node had applied all that earlier leaders committed.
                     self._requests[:0] = batch
                     self._deaths[:0] = deaths
                     continue
@@ -168,7 +175,7 @@ class Leader:
             if own and (refusal := plan.refusals[0]) is not None:
                 self._refused_itself(refusal)
                 if state.incarnation == own[0].incarnation:
-                    raise refusal  # at once it would be refused again, and again
+                    raise refusal  # An immediate retry would be rejected again, without end.
                 self.wake()
             if plan.event is None and not self._requests:
                 return True
@@ -192,9 +199,10 @@ class Leader:
         return is_complete(self._state.committed, configuration.voters, configuration.learners)
 
     def voting(self) -> dict[str, Any]:
-        """The masters' group for a status: its ``voters``, whether this node ``leads``, whether all vote who should.
+        """Return the status of the masters' group: its ``voters``, whether this node ``leads``, and ``complete``.
 
-        Only the leader can tell the last (``complete``). Nodes outside the group take the masters for its voters.
+        ``complete`` means that every member that should vote is a voter; only the leader can determine this. A node
+        outside the group reports the masters in its view as the voters.
         """
         state = self._state
         return {
@@ -203,12 +211,12 @@ class Leader:
             "complete": state.leads and self._complete and state.group.settled,
         }
 
-    def _nobody(self) -> Unavailable:
-        """There is no master: why, and what to do."""
+    def _no_master_error(self) -> Unavailable:
+        """Return the error for a cluster without a master, with the cause and the remedy."""
         state = self._state
         voters = state.group.configuration.voters or state.view.masters
         live = [name for name, member in state.view.members.items() if member.live and name not in state.suspected()]
-        silent = [name for name in voters if name not in live]  # the former replica of a node, too
+        silent = [name for name in voters if name not in live]  # This includes a node's replaced replica.
         if 2 * len(silent) < len(voters) or not silent:
             return Unavailable("the cluster has no master now; try again later")
         return Unavailable(
@@ -217,10 +225,13 @@ class Leader:
             f"{'it' if len(silent) == 1 else 'them'} again, or if their disks are lost for good, run gostore recover"
         )
 
-    # the dead
+    # Confirming failures
 
     def _look_for_the_dead(self) -> float | None:
-        """When to look again; ``None``: no member was found dead, or a last call runs, whose end wakes the leader."""
+        """Start a final probe of the members found dead, and return the time at which to check again.
+
+        Returns ``None`` if no member was found dead, or if a final probe is running, whose end wakes the leader.
+        """
         called = [death.name for death in self._deaths]
         dead = {name: incarnation for name, incarnation in self._state.found_dead().items() if name not in called}
         if not dead:
@@ -229,20 +240,21 @@ class Leader:
             return self._pause_until_s
         task = self._state.background("last-call", self._last_call(dead))
         if task is not None:
-            # Once another one may start: for those who were found dead during this one, or still are.
+            # Wake up when the next probe may start, for members that were found dead meanwhile or still are.
             task.add_done_callback(lambda _: self.wake())
         return None
 
     def _take_deaths(self) -> list[Dead]:
-        """Those to be declared. Who answered after the last call, before this is decided, is not among them."""
+        """Remove and return the deaths to declare, omitting members that have replied since the final probe."""
         dead = self._state.found_dead()
         deaths, self._deaths = self._deaths, []
         return [death for death in deaths if dead.get(death.name) == death.incarnation]
 
     async def _last_call(self, dead: dict[str, int]) -> None:
-        """Who was found dead and does not answer now either is to be declared so.
+        """Probe the members found dead one final time, and queue those that do not reply to be declared dead.
 
-        Only by a leader whom a majority of the masters answers: one that is cut off must not accuse the others.
+        The leader first confirms that a majority of the masters follows it, so that a partitioned leader cannot declare
+        the others dead.
         """
         state = self._state
         answers = await asyncio.gather(*(self._call(name) for name in dead))
@@ -269,10 +281,10 @@ class Leader:
         except GoStoreError:
             return False
 
-    # the group
+    # Reconfiguring the masters' group
 
     async def _change_group(self) -> None:
-        """Let the members of the group follow the seats, one change at a time."""
+        """Reconfigure the masters' Raft group, one step at a time, until its voters are the masters in the view."""
         state = self._state
         try:
             deadline_s = state.now_s() + COMMIT_TIMEOUT_S
@@ -289,7 +301,7 @@ class Leader:
             self.wake()
 
     async def _change_replicas(self, view: View) -> None:
-        """Have the number of copies that this node's settings name, if those of all online members name the same."""
+        """Change the cluster's replication factor to this node's ``ring.replicas`` if all online members agree."""
         state, self._asked = self._state, view.version
         try:
             answers = await asyncio.gather(
@@ -301,21 +313,21 @@ class Leader:
             self._try_again()
             return
         if any(answer.value["settings"]["ring.replicas"] != self._replicas for answer in answers):
-            return  # they are being restarted with another setting, one by one; each restart is a new view
-        state.env.log.info("%s: from now on there are %d copies of everything", state.name, self._replicas)
+            return  # A rolling restart is changing the setting. Each restart makes a new view, and a new check.
+        state.env.log.info("%s: the replication factor is now %d", state.name, self._replicas)
         future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        future.add_done_callback(lambda done: done.cancelled() or done.exception())  # it is not awaited
+        future.add_done_callback(lambda done: done.cancelled() or done.exception())  # Nothing awaits this future.
         self._requests.append((Resize(self._replicas), future))
         self.wake()
 
-    # time
+    # Timers
 
     def _try_again(self) -> None:
         self._pause_until_s = self._state.now_s() + PAUSE_PERIODS * self._state.tunables.period_s
         self._set_alarm(self._pause_until_s)
 
     def _set_alarm(self, when_s: float | None) -> None:
-        """Look again at this time, if nothing wakes the leader before."""
+        """Schedule the next round for this time, replacing any earlier schedule. ``None`` only cancels it."""
         if self._alarm is not None:
             self._alarm.cancel()
             self._alarm = None

@@ -1,4 +1,4 @@
-"""The state machine of the masters' group: the history of the cluster, of which the latest view is kept. Pure."""
+"""The replicated state machine of the masters' Raft group: it applies membership events and keeps the latest view."""
 
 from __future__ import annotations
 
@@ -12,16 +12,17 @@ from gostore.core.errors import Corrupt
 from gostore.services.cls.masters import NodeEvent, apply, fits
 
 Committed = Callable[[NodeEvent | None, View], None]
-"""Told of every view that came to be, with the event that made it, ``None`` when it came as a whole."""
+"""A callback for each committed view, with the event that produced it, or ``None`` if it came from a snapshot."""
 
 MEMBER_SIZE_BYTES: Final = 100
-"""About what one member takes in a snapshot."""
+"""The approximate size of one member in a snapshot of the view."""
 
 
 class Machine:
-    """What the masters have committed, as far as this node knows; ``view`` is empty before the first event.
+    """The membership state machine, which holds the latest committed ``view`` that this replica has applied.
 
-    It may be ahead of the view that the node has installed, and behind it at a node that is no master (any more).
+    The view is empty before the first event. It may be ahead of the view that the node has installed, or behind it on a
+    node that is not, or no longer, one of the masters.
     """
 
     def __init__(self, view: View, committed: Committed) -> None:
@@ -29,9 +30,9 @@ class Machine:
         self._committed = committed
 
     def apply(self, index: int, payload: bytes) -> bool:
-        """Whether the event took effect: it is void when it continues another view than the latest.
+        """Apply a committed event and return whether it took effect. It is ignored unless it continues the latest view.
 
-        Raises :class:`Corrupt`.
+        Raises :class:`Corrupt` if the payload cannot be decoded.
         """
         event = unpack(payload)
         if not fits(self.view, event):
@@ -41,15 +42,15 @@ class Machine:
         return True
 
     def skip(self, index: int) -> None:
-        """An entry that is no event."""
+        """Ignore a log entry that is not a membership event."""
 
     def snapshot(self) -> Iterator[bytes]:
-        """The view of this moment."""
+        """Return a snapshot of the state machine: the serialized current view, as a single chunk."""
         content: bytes = msgpack.packb(self.view.to_wire())
         return iter((content,))
 
     def restore(self, pieces: list[bytes]) -> None:
-        """Raises :class:`Corrupt`."""
+        """Restore the view from a snapshot's chunks, or reset it if there are none. Raises :class:`Corrupt`."""
         if not pieces:
             self.view = self._empty
             return
@@ -70,7 +71,7 @@ def pack(event: NodeEvent) -> bytes:
 
 
 def unpack(payload: bytes) -> NodeEvent:
-    """Raises :class:`Corrupt`."""
+    """Deserialize a membership event from a Raft log entry. Raises :class:`Corrupt` if it cannot be decoded."""
     try:
         return NodeEvent.from_wire(msgpack.unpackb(payload))
     except ValueError as error:

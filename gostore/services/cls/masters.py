@@ -1,32 +1,32 @@
-"""The master: what the cluster consists of, and by which rules. Pure.
+"""The rules by which the master decides on membership changes, and the events that record them. It performs no I/O.
 
 Theory of operation
 ===================
-Some members, the *masters*, are a Raft group (``gostore.consensus``). Its log is the history of the cluster: an entry
-is a :class:`NodeEvent`, numbered by the epoch that it makes. The leader of the group is the master: it decides
-(:meth:`Master.plan`), and what it decides holds when it is committed, not before. Masters and followers alike turn one
-view into the next with :func:`apply`, and an event applies to the one view that it continues: same epoch, same history
-(digest). What a leader planned on a view that has been overtaken is in the log too, fits nothing, and is void for all.
-So an epoch has one event, one view and one master, whatever the network does; and a member is admitted or expelled by
-a committed entry only.
+Some members, the *masters*, form a Raft group (:mod:`gostore.consensus`). Its log is the membership history: each entry
+is a :class:`NodeEvent`, numbered by the epoch that it creates. The leader of the group is *the master*. It makes the
+decisions (:meth:`Master.plan`), which take effect only when they are committed. Every member turns one view into the
+next with :func:`apply`. An event applies only to the view that it continues, which has the preceding epoch and the same
+history (digest). An event that was planned on an outdated view may be in the log too, but matches no view and is
+ignored by all nodes. So each epoch has one event, one view and one master, whatever the network does, and only a
+committed entry admits or expels a member.
 
-*A new leader* begins with an event of its own, even if nothing else changes: it names the master and the term, and the
-view says who leads.
+*A new leader* begins by committing an event, even if nothing else changes. The event names the master and the term, so
+the view shows which node leads.
 
-Requests (a node joins, died or leaves; a policy is to be installed) are gathered while the last event is being
-committed, and decided together: a hundred nodes that join at once cost few epochs.
+Requests (a node joins, dies or leaves; a policy is installed) accumulate while the previous event is being committed,
+and are decided as a batch. A hundred nodes that join at once therefore need only a few epochs.
 
-*Birth.* No node goes online before ``expect`` members wait, the future masters among them, or the first one has
-waited for ``expect_timeout_s``; then all go online in one event. Their rings start as they will be, and nothing has to
-be moved between them. That event also names the founders of the shards' groups, once and for all.
+*Bootstrap.* No node goes online until ``expect`` members are waiting, including the future masters, or the first one
+has waited for ``expect_timeout_s``. Then all go online in one event. The rings thus start in their final form, and no
+data has to be moved. The same event permanently records the initial members of the shards' groups.
 
-*Seats.* The masters ring has up to ``masters_max`` seats, an odd number: an even group would be stopped by as many
-losses as the next smaller odd one. They are held by the most senior; who leaves gives its seat up, and who is offline
-for ``seat_timeout_s`` gives it to another member, if there is one. The members of the Raft group follow the seats
-(:func:`next_group`): a new master learns first, then votes.
+*Voter slots (seats).* The masters have up to ``masters_max`` slots. The number is odd, because an even group tolerates
+no more failures than the next smaller odd one. The most senior members hold the slots. A member that leaves gives up
+its slot, and one that is offline for ``seat_timeout_s`` is replaced if another member is available. The configuration
+of the Raft group follows the slots (:func:`next_group`): a new master is first a learner, then a voter.
 
-*Copies.* The view says how many copies there are of everything. The number follows the setting ``ring.replicas`` as
-soon as all online members have the same one (:class:`.leader.Leader`); until then it stays as it was.
+*Replication factor.* The view records the number of replicas. It changes to the setting ``ring.replicas`` as soon as
+all online members have the same value (:class:`gostore.services.cls.leader.Leader`).
 """
 
 from __future__ import annotations
@@ -45,19 +45,19 @@ from gostore.core.errors import AlreadyExists, BadRequest, Fenced, GoStoreError,
 from gostore.core.slots import PolicySource
 
 EVENT_FIELDS: Final = 8
-"""Fields of an event as it is written and sent. A later format has more, by which it is recognised."""
+"""The number of fields in a serialized membership event. A later format is recognised by having more."""
 
-# States in which a member keeps its seat on the masters ring.
+# The states in which a member keeps its voter slot among the masters.
 _SEATED: Final = (NodeState.JOINING, NodeState.CONNECTING, NodeState.ONLINE, NodeState.DISCONNECTING, NodeState.OFFLINE)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeEvent:
-    """One change of the cluster, made by ``master`` in ``term``: the view of (epoch - 1, previous) becomes (epoch,
-    digest).
+    """One membership change, which turns the view (epoch - 1, previous) into the view (epoch, digest).
 
-    ``members``: records to merge, in this order; one member may appear twice (connecting, then online). ``rings``: of
-    the first event, and when the number of copies changes. ``founders``: of the one that brings the first members
+    ``master`` created the event in the Raft term ``term``. ``members`` holds the records to merge, in order; a member
+    may appear twice (connecting, then online). ``rings`` is set in the first event and when the replication factor
+    changes. ``founders``, the initial members of the shards' groups, is set in the event that brings the first members
     online.
     """
 
@@ -88,12 +88,16 @@ class NodeEvent:
         object.__setattr__(self, "digest", xxh3_64_intdigest(msgpack.packb(wire)))
 
     def to_wire(self) -> list[Any]:
-        """One list for all callers, because an event is sent many times. Do not change it."""
+        """Return the serialized event. The list is cached because an event is sent many times, so do not modify it."""
         return self._wire
 
     @classmethod
     def from_wire(cls, wire: Any) -> NodeEvent:
-        """Raises ``ValueError`` on anything that :meth:`to_wire` did not make, ``NotSupported`` for another format."""
+        """Deserialize a membership event.
+
+        Raises ``NotSupported`` for a later format, and ``ValueError`` for anything else that :meth:`to_wire` did not
+        produce.
+        """
         if isinstance(wire, list) and len(wire) > EVENT_FIELDS:
             raise NotSupported(
                 f"an event of the masters has {len(wire)} fields; this release reads {EVENT_FIELDS}: run the release "
@@ -117,12 +121,12 @@ class NodeEvent:
 
 
 def fits(view: View, event: NodeEvent) -> bool:
-    """Whether the event continues exactly this view."""
+    """Return whether the event continues exactly this view: it has the next epoch and names the view's digest."""
     return (event.epoch, event.previous) == (view.epoch + 1, view.digest)
 
 
 def apply(view: View, event: NodeEvent) -> View:
-    """The view after the event. Raises :class:`Fenced` when it does not continue this view."""
+    """Return the view that results from the event. Raises :class:`Fenced` if the event does not continue this view."""
     if not fits(view, event):
         raise Fenced(
             f"event {event.epoch} of {event.master} does not continue epoch {view.epoch} here", epoch=view.epoch
@@ -144,7 +148,7 @@ def apply(view: View, event: NodeEvent) -> View:
 
 
 def changes_of(view: View, event: NodeEvent) -> tuple[MemberChange, ...]:
-    """The changes that the event makes, in order. ``view`` is the one that it continues."""
+    """Return the member changes that the event makes, in order. ``view`` is the view that the event continues."""
     latest: dict[str, Member] = {}
     steps = []
     for member in event.members:
@@ -157,7 +161,7 @@ def changes_of(view: View, event: NodeEvent) -> tuple[MemberChange, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Join:
-    """A node asks to become a member."""
+    """A node's request to become a member of the cluster."""
 
     name: str
     address: Address
@@ -169,9 +173,7 @@ class Join:
 
 @dataclass(frozen=True, slots=True)
 class Dead:
-    """The failure detector found that this incarnation of a member is dead, and the member did not answer the last
-    call.
-    """
+    """A request to declare a member's incarnation dead, after the failure detector and a final probe got no reply."""
 
     name: str
     incarnation: int
@@ -179,7 +181,7 @@ class Dead:
 
 @dataclass(frozen=True, slots=True)
 class Depart:
-    """A member announces its own state: disconnecting, leaving or left."""
+    """A request to move a member to the state disconnecting, leaving or left."""
 
     name: str
     incarnation: int
@@ -188,14 +190,14 @@ class Depart:
 
 @dataclass(frozen=True, slots=True)
 class Install:
-    """Install another placement for the global ring."""
+    """A request to install another placement policy for the global ring."""
 
     policy: PolicySource
 
 
 @dataclass(frozen=True, slots=True)
 class Resize:
-    """Change the number of replicas of everything."""
+    """A request to change the cluster's replication factor."""
 
     replicas: int
 
@@ -206,38 +208,40 @@ Request = Join | Dead | Depart | Install | Resize
 def next_group(
     view: View, voters: Collection[str], learners: Collection[str], suspected: Container[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
-    """The next step of the masters' Raft group towards the seats: (voters, learners), or ``None`` if it has arrived.
+    """Return the next Raft configuration (voters, learners) on the way to making the view's masters the voters.
 
-    A new voter is a learner first. Then it replaces a voter that has lost its seat. Members that are not alive are not
-    added. The number of voters stays odd if the living members allow it. There is no step if the next voters would lack
-    a living majority, because the group would then stop permanently.
+    Returns ``None`` if no change is needed or possible. A new voter is first a learner, and then replaces a voter that
+    has lost its slot. Members that are not alive are not added. The number of voters stays odd if the live members
+    allow it. No step is taken if the new voters would lack a live majority, because the group would then stall
+    permanently.
     """
-    here = [n for n in view.masters if n in voters or (view.members[n].live and n not in suspected)]
-    if len(here) % 2 == 0 and (new := [name for name in here if name not in voters]):
-        here.remove(new[-1])
-    if not here or sorted(here) == sorted(voters):
+    wanted = [n for n in view.masters if n in voters or (view.members[n].live and n not in suspected)]
+    if len(wanted) % 2 == 0 and (new := [name for name in wanted if name not in voters]):
+        wanted.remove(new[-1])
+    if not wanted or sorted(wanted) == sorted(voters):
         return (tuple(voters), ()) if learners else None
-    if 2 * sum(view.members[name].live and name not in suspected for name in here) <= len(here):
+    if 2 * sum(view.members[name].live and name not in suspected for name in wanted) <= len(wanted):
         return None
-    missing = [name for name in here if name not in voters]
+    missing = [name for name in wanted if name not in voters]
     if all(name in learners for name in missing):
-        return tuple(here), ()
+        return tuple(wanted), ()
     return tuple(voters), tuple(missing)
 
 
 def is_complete(view: View, voters: Collection[str], learners: Collection[str]) -> bool:
-    """Whether the masters' group has all the voters that the seats and the living members allow.
+    """Return whether the masters' group has all the voters that the voter slots and the live members allow.
 
-    Suspected members count as living: a suspicion soon ends in a refutation or a death, and either wakes the leader.
+    Suspected members count as alive: a suspicion soon ends in a refutation or a death, and either wakes the leader.
     """
     return next_group(view, voters, learners, ()) is None
 
 
 @dataclass(frozen=True, slots=True)
 class MembershipPlan:
-    """``event``: to be committed, or ``None`` if nothing changes.
+    """The master's decision on a batch of membership requests.
 
-    ``refusals``: one per request, ``None`` if granted.
+    ``event`` is the event to commit, or ``None`` if nothing changes. ``refusals`` has one item per request: the error
+    that rejects it, or ``None`` if it is granted.
     """
 
     event: NodeEvent | None
@@ -245,9 +249,9 @@ class MembershipPlan:
 
 
 class Master:
-    """The decisions of the node ``name`` while it leads.
+    """The logic by which the node ``name`` decides on membership changes while it leads the masters' group.
 
-    ``found``: chooses the founders of the shards' groups, from the view that brings the first members online.
+    ``found`` chooses the initial members of the shards' groups from the view that brings the first members online.
     """
 
     def __init__(
@@ -270,7 +274,7 @@ class Master:
         self._planned_s = 0.0
         self._term = 0
         self._offline_since_s: dict[str, float] = {}
-        """Masters that this leader has seen offline during its term."""
+        """For each offline master, the time at which this leader first saw it offline in the current term."""
 
     def plan(
         self,
@@ -283,10 +287,10 @@ class Master:
         seated: bool = True,
         policy: PolicySource | None = None,
     ) -> MembershipPlan:
-        """Decide on requests, on seats, and on the members that go online.
+        """Plan the next membership event: decide on the requests, assign voter slots and bring members online.
 
-        ``dead``: members that the failure detector found dead. ``seated``: the masters' group is complete
-        (:func:`is_complete`). ``policy``: the placement of a new cluster.
+        ``dead`` holds the members that the failure detector found dead. ``seated`` is whether the masters' group has
+        all its voters (:func:`is_complete`). ``policy`` is the placement for a new cluster.
         """
         self._planned_s = now_s
         if term != self._term:
@@ -302,21 +306,21 @@ class Master:
             except GoStoreError as error:
                 refusals.append(error)
         draft.seat_masters(self.masters_max, self._long_gone(view, now_s))
-        # Joining nodes go online by a separate event, which reaches them after the state that it continues.
+        # Joining nodes go online in a separate event, which reaches them after the view that it continues.
         if not draft.changes and draft.policy is None:
             self._release(draft, now_s, dead, seated)
         return MembershipPlan(draft.event(self.name, term), tuple(refusals))
 
     def due_s(self) -> float | None:
-        """When to plan again without a request, because a waiting time ends."""
+        """Return the time at which a timeout expires and :meth:`plan` must run even without a request, or None."""
         waits = [since_s + self.seat_timeout_s for since_s in self._offline_since_s.values()]
         if self._waiting_since_s is not None:
             waits.append(self._waiting_since_s + self.expect_timeout_s)
-        # A waiting time that has ended since the plan was made is due now.
+        # A timeout that has expired since the last plan is due now.
         return min((wait_s for wait_s in waits if wait_s > self._planned_s), default=None)
 
     def may_seat(self, view: View) -> bool:
-        """Whether the group may follow the seats. At the birth of a cluster, this requires all expected members."""
+        """Return whether the masters' Raft group may be reconfigured. At bootstrap, all expected members must wait."""
         return bool(view.founders) or len(view.in_states(*WAITING)) >= self.expect
 
     def _long_gone(self, view: View, now_s: float) -> list[str]:
@@ -346,8 +350,8 @@ class Master:
         if not waiting:
             self._waiting_since_s = None
             return
-        born = bool(draft.view.founders)
-        if not born and (len(waiting) < self.expect or not seated):
+        bootstrapped = bool(draft.view.founders)
+        if not bootstrapped and (len(waiting) < self.expect or not seated):
             if self._waiting_since_s is None:
                 self._waiting_since_s = now_s
             if now_s < self._waiting_since_s + self.expect_timeout_s:
@@ -355,12 +359,12 @@ class Master:
         self._waiting_since_s = None
         for name in waiting:
             draft.take(draft.members[name].to(NodeState.ONLINE))
-        if not born:
+        if not bootstrapped:
             draft.founders = self._found(draft.view.with_members(draft.changes))
 
 
 class _Draft:
-    """An event under construction. Later requests see the changes of earlier ones."""
+    """A membership event under construction. Later requests see the changes made by earlier ones."""
 
     def __init__(self, view: View) -> None:
         self.view = view
@@ -377,21 +381,21 @@ class _Draft:
             return
         self.members[member.name] = member
         if old in self.changes and old.state is member.state:
-            # Joining and taking a seat is one change of the member.
+            # Joining and receiving a voter slot are recorded as one change of the member.
             self.changes[self.changes.index(old)] = member
         else:
             self.changes.append(member)
 
     def seat_masters(self, masters_max: int, long_gone: Container[str]) -> None:
-        """Assign an odd number of seats: to their present holders, then to the most senior of the other members."""
+        """Assign an odd number of voter slots: first to their current holders, then to others by seniority."""
         by_seniority = sorted(self.members.values(), key=lambda member: (member.joined, member.name))
-        able = [m for m in by_seniority if m.state in _SEATED and (_is_master(m) or m.online or m.state in WAITING)]
-        # A master that has been offline for long keeps its seat only if no other member can take it. When there are
-        # fewer seats than before, masters that are offline lose theirs first.
-        able.sort(key=lambda member: (member.name in long_gone, not _is_master(member), not member.live))
-        seats = min(masters_max, len(able))
+        eligible = [m for m in by_seniority if m.state in _SEATED and (_is_master(m) or m.online or m.state in WAITING)]
+        # A master that has been offline for long keeps its slot only if no other member can take it. If the number of
+        # slots shrinks, offline masters lose theirs first.
+        eligible.sort(key=lambda member: (member.name in long_gone, not _is_master(member), not member.live))
+        seats = min(masters_max, len(eligible))
         seats -= seats % 2 == 0 and seats > 0
-        chosen = [member.name for member in able[:seats]]
+        chosen = [member.name for member in eligible[:seats]]
         for member in by_seniority:
             if _is_master(member) and member.name not in chosen and member.state is not NodeState.LEFT:
                 self.take(_without_seat(member))
@@ -400,7 +404,7 @@ class _Draft:
                 self.take(member.to(member.state, rings=(*member.rings, MASTERS_RING)))
 
     def event(self, master: str, term: int) -> NodeEvent | None:
-        """``None`` if nothing has changed, including the leader."""
+        """Return the finished event, or ``None`` if neither the membership nor the leader's term has changed."""
         if not self.changes and self.policy is None and self.rings is None and self.view.term == term:
             return None
         return NodeEvent(
@@ -424,11 +428,11 @@ def _without_seat(member: Member) -> Member:
 
 
 def _join(draft: _Draft, join: Join) -> None:
-    """Raises :class:`AlreadyExists` when the name is taken, or this one is not its latest life.
+    """Add a joining node to the draft. Raises :class:`AlreadyExists` if its name is taken or its incarnation is stale.
 
-    The same data directory in a higher incarnation is the same node in a later life: one process at a time can use it,
-    and comm already hears the later life only. With another one it has lost what it promised, as a master or as a
-    replica of a shard (which way it voted, what it holds), and must not speak for the former.
+    The same data directory with a higher incarnation is the same node after a restart: only one process at a time can
+    use the directory, and the RPC layer already ignores the earlier incarnation. A node with a different directory has
+    lost the votes and log entries that it held as a master or a shard replica, and must not act as the old member.
     """
     old = draft.members.get(join.name)
     try:
@@ -448,7 +452,7 @@ def _join(draft: _Draft, join: Join) -> None:
         draft.take(new)
         return
     if old.live and (old.incarnation, old.address) == (join.incarnation, join.address):
-        return  # a repeated request
+        return  # This is a duplicate request.
     lost = join.disk != old.disk and old.state is not NodeState.LEFT
     if join.incarnation <= old.incarnation or lost:
         doing = f"is {old.state} at {old.address}" if old.live else f"was here (it is {old.state} now)"
@@ -470,14 +474,18 @@ def _join(draft: _Draft, join: Join) -> None:
 
 
 def _depart(draft: _Draft, depart: Depart) -> None:
-    """Raises :class:`NotFound`, :class:`Fenced` for an earlier life, and :class:`BadRequest` if it cannot leave now."""
+    """Add a member's departure to the draft.
+
+    Raises :class:`NotFound` for an unknown member, :class:`Fenced` for a stale incarnation, and :class:`BadRequest` if
+    the member cannot leave now.
+    """
     member = draft.members.get(depart.name)
     if member is None:
         raise NotFound(f"there is no node {depart.name!r}")
     if depart.incarnation < member.incarnation:
-        raise Fenced(f"{depart.name} lives in incarnation {member.incarnation}; {depart.incarnation} is over")
+        raise Fenced(f"{depart.name} is in incarnation {member.incarnation}; {depart.incarnation} is outdated")
     if member.state is depart.state:
-        return  # a repeated request
+        return  # This is a duplicate request.
     others = [m.name for m in draft.members.values() if m.online and m.name != member.name]
     if depart.state is NodeState.LEAVING and member.online and not others:
         raise BadRequest(f"{depart.name} is the last one online and cannot leave: stop it instead")

@@ -1,8 +1,8 @@
-"""Removes a member for good: its data move first, and its name is free afterwards.
+"""Decommissions a member: moves its data to other nodes, removes it permanently and frees its name.
 
-The node that is asked passes the request on. A member that lives gives everything away itself (``ClsService.leave``),
-which may take long: so the answer is not whether it was done, but whether it is done by now, and one asks again. Of one
-that is offline the master says that it has left: the others have replaced its copies already, or do so from now on.
+The node that receives the request forwards it. A live member hands over its data itself (``ClsService.leave``). This
+may take long, so the reply only reports whether the member has left yet, and the caller polls. For an offline member,
+the master declares that it has left; the other nodes have already replaced its replicas or now do so.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable
 from gostore.services.cls.state import State
 
 ANSWER_S: Final = 2.0
-"""A member that lives answers within this time."""
+"""The timeout in seconds for a live member to reply to the request that it leave."""
 
 
 async def retire(
@@ -25,16 +25,16 @@ async def retire(
     expel: Callable[[str, int], Awaitable[None]],
     leave: Callable[[], Coroutine[Any, Any, None]],
 ) -> bool:
-    """Whether ``name`` is gone; else it is on its way.
+    """Start or continue decommissioning the member ``name``, and return whether it has left. Poll until it has.
 
-    ``expel``: have the master declare that an offline member has left. ``leave``: retire this node itself.
+    ``expel`` asks the master to declare that an offline member has left. ``leave`` decommissions this node itself.
 
-    Raises :class:`NotFound` for a stranger, :class:`BadRequest` for the last member online, and :class:`Unavailable`
-    for one that is neither known to be dead nor answers: ask again.
+    Raises :class:`NotFound` for an unknown node and :class:`BadRequest` for the last online member. Raises
+    :class:`Unavailable` if the member does not reply but is not yet declared dead; retry in that case.
     """
     member = state.view.members.get(name)
     if member is None:
-        known = [other for other, found in state.view.members.items() if found.state is not NodeState.LEFT]
+        known = [other for other, record in state.view.members.items() if record.state is not NodeState.LEFT]
         raise NotFound(f"there is no node {name!r}; there are {', '.join(known)}")
     if member.state is NodeState.LEFT:
         return True

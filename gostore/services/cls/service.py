@@ -1,11 +1,13 @@
-"""Membership as a service: performs the effects of the pure cores, in one order for all who watch.
+"""The membership service: connects the pure cores, performs their effects, and reports view changes in order.
 
-Four cores work here: ``swim`` finds who does not answer, ``masters`` decides, the masters' Raft group *commits*, and
-``gossip`` spreads what was committed. The view changes in two ways only, both at once and without a wait in between: an
-event that continues it is applied, or a whole view that is newer is adopted. Either comes from the group, at a master,
-or from another member. Watchers are called synchronously then.
+It has four cores. :mod:`gostore.services.cls.swim` detects failures, :mod:`gostore.services.cls.masters` decides on
+changes, the masters' Raft group commits them, and :mod:`gostore.services.cls.gossip` spreads the committed events.
 
-How the leader of the group comes to its decisions is in ``leader``.
+The view changes in only two ways, both atomic (without an ``await``): an event that continues it is applied, or a newer
+view is adopted as a whole. The event or view comes from the Raft group (on the masters) or from another member.
+Watchers are then called synchronously.
+
+The control loop of the group's leader is in :mod:`gostore.services.cls.leader`.
 """
 
 from __future__ import annotations
@@ -43,26 +45,26 @@ from gostore.services.cls.waiters import Waiters
 from gostore.storage import Wal
 
 LEAVE_TIMEOUT_S: Final = 60.0
-"""Time for a leaving node to give its data to other nodes."""
+"""The timeout in seconds for a leaving node to hand over its data to other nodes."""
 
 HAND_OVER_TIMEOUT_S: Final = 2.0
-"""How long a leaving master waits for a new leader, and until it has lost its vote."""
+"""Seconds that a leaving master waits for a new leader to be elected, and again for its removal from the voters."""
 
 END_THE_MISTAKE: Final = (
     "Stop the nodes of the one that was founded by mistake, empty their data directories, and start them again"
 )
 
 ASK_PAUSE_S: Final = 0.1
-"""Pause between attempts to reach the master while there is none."""
+"""The pause in seconds between attempts to reach the master while there is none."""
 
 
 @service("cls")
 class ClsService:
-    """One node's membership. Register it with the endpoint, call :meth:`start`; it is also comm's resolver.
+    """The membership service of one node, which also resolves node names to addresses for the RPC layer.
 
-    ``groups`` drives the masters' group; it is started before. ``policy``: the placement that a new cluster starts
-    with, ``None`` for the default. ``cache``: shared by the nodes of one process. ``rest_port`` may be set before
-    :meth:`start`.
+    Register it with the endpoint, then call :meth:`start`. ``groups`` drives the masters' Raft group and must be
+    started first. ``policy`` is the placement with which a new cluster starts, or ``None`` for the default. ``cache``
+    is shared by the nodes of one process. ``rest_port`` may be set before :meth:`start`.
     """
 
     def __init__(
@@ -82,7 +84,7 @@ class ClsService:
         self.cache = state.cache
         self.group = state.group
         self.drains: list[Callable[[], Awaitable[None]]] = []
-        """Awaited by :meth:`leave` between the states leaving and left. They give this node's data to other nodes."""
+        """Hooks that hand over this node's data. :meth:`leave` awaits them between the states leaving and left."""
         self.on_left: Callable[[], None] = lambda: None
         """Called when this node was removed from the cluster."""
         self.watchers = Watchers(self._watcher_failed)
@@ -100,16 +102,17 @@ class ClsService:
         self._ready = False
         self._expelled = False
         self._unsynced = False
-        self._warned = False  # of another cluster with the same name
+        self._warned = False  # Whether another cluster with the same name was already reported.
 
-    # Life
+    # Lifecycle
 
     async def start(self) -> None:
-        """Wait until this node is a member: joining, connecting or online (``node_ready`` reports the last).
+        """Join the cluster, and return once this node is a member: joining, connecting or online.
 
-        Without saved state and without contacts, the node founds a cluster. After a restart of the whole cluster, it
-        waits for a quorum of the masters, without a time limit. Raises :class:`AlreadyExists` if the name is taken,
-        :class:`Unavailable` if a new node reaches no other, and :class:`Corrupt` for a damaged log.
+        The event ``node_ready`` reports when it is online. Without saved state and without contacts, the node
+        bootstraps a cluster. After a restart of the whole cluster, it waits indefinitely for a quorum of the masters.
+        Raises :class:`AlreadyExists` if the name is taken, :class:`Unavailable` if a new node cannot reach any other,
+        and :class:`Corrupt` for a damaged log.
         """
         await self._detection.begin()
         saved = self._history.load(self.cache)
@@ -123,7 +126,7 @@ class ClsService:
         await self._admission.enter(saved)
 
     async def stop(self) -> None:
-        """Stop without telling the others; they will detect the failure."""
+        """Stop the service without notifying the other nodes, which will detect this as a failure."""
         self._state.running = self._state.is_member = False
         self._detection.stop()
         error = Unavailable(f"{self.name} has stopped")
@@ -132,9 +135,9 @@ class ClsService:
         self._waiters.stop(error)
 
     async def leave(self, timeout_s: float = LEAVE_TIMEOUT_S) -> None:
-        """Leave permanently: transfer leadership, leave the rings, and give the data away (:attr:`drains`).
+        """Leave the cluster permanently: transfer leadership, leave the rings, and hand over the data (:attr:`drains`).
 
-        Raises :class:`BadRequest` for the last online node, and the errors of the master and of the drains.
+        Raises :class:`BadRequest` for the last online node, and propagates the errors of the master and of the drains.
         """
         await self._hand_over()
         await self._depart(NodeState.LEAVING)
@@ -145,12 +148,12 @@ class ClsService:
         await self._depart(NodeState.LEFT)
 
     async def _retire(self) -> None:
-        """Leave at the request of another node."""
+        """Leave the cluster at the request of another node. A failure is only logged."""
         try:
             await self.leave()
         except (GoStoreError, TimeoutError) as error:
-            # The request will be repeated and continue here.
-            self.env.log.warning("%s has not left yet: %s", self.name, error or "it still holds something")
+            # The requester retries, which resumes the departure.
+            self.env.log.warning("%s has not left yet: %s", self.name, error or "it still holds data")
         else:
             self.on_left()
 
@@ -173,8 +176,10 @@ class ClsService:
 
     async def _hand_over(self) -> None:
         """Transfer leadership to another master, if there is one that can lead."""
-        here = [name for name in self.group.configuration.voters if name != self.name and name in self.view.online]
-        if self._state.leads and here:
+        successors = [
+            name for name in self.group.configuration.voters if name != self.name and name in self.view.online
+        ]
+        if self._state.leads and successors:
             try:
                 self.group.transfer()
             except GoStoreError as error:
@@ -182,19 +187,19 @@ class ClsService:
             await self._wait_group(lambda: self.group.leader not in (self.name, None))
 
     async def _wait_group(self, condition: Callable[[], bool]) -> None:
-        """Wait until a condition of the masters' group holds.
+        """Wait until a condition on the masters' group holds.
 
-        After a while go on anyway, because the cluster tolerates it.
+        After :data:`HAND_OVER_TIMEOUT_S`, return anyway, because the cluster tolerates an incomplete handover.
         """
         deadline_s = self._state.now_s() + HAND_OVER_TIMEOUT_S
         try:
             while not condition():
                 await self.group.wait_changed(deadline_s)
         except Timeout as error:
-            self.env.log.info("%s goes without waiting longer: %s", self.name, error)
+            self.env.log.info("%s stops waiting for the handover: %s", self.name, error)
 
     async def _ask_master(self, function: str, *args: Any) -> int:
-        """Call a function of the master, repeatedly while there is none. Returns the epoch that it answers."""
+        """Call a remote function of the master, retrying while there is none, and return the epoch in its reply."""
         deadline_s = self._state.now_s() + self.config.comm.timeout_s
         while True:
             try:
@@ -206,7 +211,7 @@ class ClsService:
                     raise
             await asyncio.sleep(ASK_PAUSE_S)
 
-    # For other parts of this node
+    # Interface for the other services of this node
 
     @property
     def view(self) -> View:
@@ -215,12 +220,12 @@ class ClsService:
 
     @property
     def is_member(self) -> bool:
-        """Whether this node's present incarnation is a living member in its view."""
+        """Whether this node's current incarnation is a live member in its own view."""
         return self._state.is_member
 
     @property
     def rest_port(self) -> int:
-        """Port of this node's REST interface, which the other nodes learn; 0 if there is none."""
+        """The port of this node's REST server, which is announced to the other nodes, or 0 if there is none."""
         return self._state.rest_port
 
     @rest_port.setter
@@ -228,31 +233,31 @@ class ClsService:
         self._state.rest_port = port
 
     def address(self, name: str) -> Address | None:
-        """The latest known address of a member, for comm; ``None`` for unknown nodes and those that have left."""
+        """Return the latest known address of a member, or ``None`` if the node is unknown or has left."""
         member = self._state.view.members.get(name)
         return member.address if member is not None and member.state is not NodeState.LEFT else None
 
     def suspected(self) -> list[str]:
-        """Members that this node suspects or has found dead, and that the master has not yet declared offline."""
+        """Return the members that this node suspects or has found dead, but that are not yet declared offline."""
         return self._state.suspected()
 
     def unsettled(self) -> list[str]:
-        """Temporary problems that this node knows, as texts: suspicions, and masters without a vote."""
-        found = [f"suspects {name}" for name in self.suspected()]
+        """Describe the transient membership problems known here: suspicions, and masters that cannot vote yet."""
+        problems = [f"suspects {name}" for name in self.suspected()]
         if self._state.leads and (self._state.next_group() is not None or not self.group.settled):
             voters = self.group.configuration.voters
             missing = [name for name in self.view.masters if name not in voters]
-            found.append(
+            problems.append(
                 f"changes the masters' group of {', '.join(voters)}; missing: {', '.join(missing) or 'nobody'}"
             )
-        return found
+        return problems
 
     def voting(self) -> dict[str, Any]:
-        """See :meth:`Leader.voting`."""
+        """Return the status of the masters' Raft group; see :meth:`Leader.voting`."""
         return self._leader.voting()
 
     def statistics(self) -> dict[str, Any]:
-        """Number of ``messages`` sent by cls, counters of both cores, epoch, and number of rings built."""
+        """Return the epoch, the numbers of rings built and ``messages`` sent, and the counters of SWIM and gossip."""
         return {"epoch": self.view.epoch, "rings_built": self.cache.built, **self._detection.statistics()}
 
     async def wait_view(self, predicate: Callable[[View], bool], timeout_s: float) -> View:
@@ -264,9 +269,9 @@ class ClsService:
         await self._waiters.wait(lambda: self.view, lambda view: self.is_member, None)
 
     async def set_placement(self, policy: PolicySource | None) -> int:
-        """Replace the placement of the global ring on all nodes (``None``: the default); returns the epoch.
+        """Replace the placement of the global ring on all nodes (``None`` for the default), and return the new epoch.
 
-        Raises :class:`PolicyError`, without any change, if the class does not fit the slot.
+        Raises :class:`PolicyError`, and changes nothing, if the class is not a valid placement.
         """
         epoch = await self._ask_master("install_placement", (policy or DEFAULT_POLICY).to_wire())
         await self.wait_view(lambda view: view.epoch >= epoch, self.config.comm.timeout_s)
@@ -278,10 +283,10 @@ class ClsService:
     async def join(
         self, call: Call, address: list[Any], rest_port: int, incarnation: int, weight: float, disk: str
     ) -> list[Any]:
-        """Admit a node. Returns ``[master, view]``.
+        """Admit the calling node to the cluster, and return ``[master, view]``.
 
-        ``call.data``: the cluster to which the node belongs already (:attr:`View.founding`). A node of another cluster
-        with the same name is refused: it must keep its data, which this cluster would replace.
+        ``call.data`` identifies the cluster to which the node already belongs (:attr:`View.founding`). A node from
+        another cluster with the same name is rejected, because this cluster would overwrite its data.
         """
         if self._state.leads and call.data not in (b"", b"%d" % self._state.committed.founding):
             raise Unavailable(
@@ -298,13 +303,13 @@ class ClsService:
         join = Join(
             name=call.source, address=where, rest_port=rest_port, incarnation=incarnation, weight=weight, disk=disk
         )
-        if self._state.leads and (former := replaced(self._state.committed.members.get(join.name), join)) is not None:
-            await self._leader.decide(call, former)
+        if self._state.leads and (removal := replaced(self._state.committed.members.get(join.name), join)) is not None:
+            await self._leader.decide(call, removal)
         await self._leader.decide(call, join)
         return [self.name, self.view.to_wire()]
 
     def _refused_itself(self, error: GoStoreError) -> None:
-        """This node leads, but was refused as a member."""
+        """Handle the rejection of this node's own join request while it leads. A permanent rejection is fatal."""
         if isinstance(error, AlreadyExists):
             error = self._admission.refused(error)
         if isinstance(error, AlreadyExists | BadRequest):
@@ -312,31 +317,31 @@ class ClsService:
 
     @remote
     async def depart(self, call: Call, incarnation: int, state: str) -> int:
-        """A member announces that it disconnects, leaves or has left. Returns the epoch."""
+        """Record that the calling member is disconnecting, is leaving or has left, and return the epoch."""
         departures = (NodeState.DISCONNECTING, NodeState.LEAVING, NodeState.LEFT)
         if state not in departures:
             raise BadRequest(f"state = {state!r}: allowed are {', '.join(departures)}")
         leads = self._state.leads
         if state == NodeState.LEFT and leads and self.group.configuration.is_voter(call.source):
-            # The masters' group would end with its last voter.
+            # The masters' group could not continue if its last voter left.
             raise Unavailable(f"{call.source} still votes among the masters; ask again")
         return await self._leader.decide(call, Depart(call.source, incarnation, NodeState(state)))
 
     @remote
     async def remove(self, call: Call, name: str) -> bool:
-        """Remove a member permanently. Returns whether it has left. See :mod:`.retirement`."""
+        """Decommission a member and return whether it has left yet. See :mod:`gostore.services.cls.retirement`."""
         return await retirement.retire(self._state, name, expel=self.expel, leave=self._retire)
 
     @remote
     async def retire(self, call: Call, name: str, incarnation: int) -> int:
-        """Declare that an offline member has left. Returns the epoch."""
+        """Declare that an offline member has left the cluster, and return the epoch."""
         if self._state.leads and (member := self._state.committed.members.get(name)) is not None and member.live:
             raise Unavailable(f"{name} is {member.state} again")
         return await self._leader.decide(call, Depart(name, incarnation, NodeState.LEFT))
 
     @remote
     async def install_placement(self, call: Call, policy: dict[str, Any]) -> int:
-        """Install a placement on all nodes, ``{"name", "source"}``. Returns the epoch from which it is used."""
+        """Install a placement, given as ``{"name", "source"}``, on all nodes. Return the first epoch that uses it."""
         self._leader.require(call)
         try:
             source = PolicySource.from_wire(policy)
@@ -348,30 +353,31 @@ class ClsService:
 
     @remote
     async def state(self, call: Call, epoch: int) -> dict[str, Any]:
-        """``master``: the leader as far as this node knows.
+        """Serve an anti-entropy pull: return the ``master`` known here, and this node's ``view``.
 
-        ``view``: this node's view, if it is newer than ``epoch``.
+        The view is ``None`` unless this node is a member and its view is newer than ``epoch``.
         """
         newer = self.is_member and self.view.epoch > epoch
         return {"master": self._state.acting_master(), "view": self.view.to_wire() if newer else None}
 
     @remote
     async def last_call(self, call: Call) -> bool:
-        """The master asks before it declares this node offline. Returns whether it is a living member."""
+        """Answer the master's final probe before it declares this node offline: return whether it is a live member."""
         return self.is_member
 
-    # Remote functions: gossip and probes, one way
+    # Remote functions: gossip and probes (one-way messages)
 
     @remote
     def event(self, call: Call, items: list[Any]) -> None:
-        """Events of the master, each as ``[epoch, event, path]``."""
+        """Receive gossiped membership events, each as ``[epoch, event, path]``."""
         if self._state.running and (news := self._detection.news(items)):
             self._receive(call.source, news)
 
     @remote
     def ping(self, call: Call, seq: int, epoch: int, rumours: list[Any]) -> None:
         if self._state.is_alone and call.source not in self.view.members:
-            self.pull(call.source)  # it regards this node as a member: perhaps this cluster was founded by mistake
+            # The sender regards this node as a member, so this cluster may have been bootstrapped by mistake.
+            self.pull(call.source)
         elif self.endpoint.is_foreign(call.source):
             self._warn_of_another_cluster(call.source)
         else:
@@ -391,17 +397,17 @@ class ClsService:
 
     @remote
     def report(self, call: Call, name: str, incarnation: int) -> None:
-        """A member reports a suspicion directly to the master, which is faster than the rumour."""
+        """Receive a suspicion that a member sent directly to the master, which is faster than the rumour."""
         self._detection.told_of(call.source, name, incarnation)
 
-    # Functions for the parts of this service
+    # Callbacks for the parts of this service
 
     def _vouch(self, name: str) -> None:
-        """A member that was found dead has answered the master's last call."""
+        """Clear the suspicion of a member that was found dead but has answered the master's final probe."""
         self._detection.perform(self._detection.swim.vouch(name))
 
     def _rise(self, above: int) -> None:
-        """Return with an incarnation above this one."""
+        """Increase this node's incarnation to a value greater than ``above``."""
         self._detection.rise(above)
 
     def _rejoin_if_expelled(self) -> None:
@@ -411,7 +417,10 @@ class ClsService:
     # Installing views
 
     def _committed(self, event: NodeEvent | None, view: View) -> None:
-        """The masters' group has committed this view, by this event or as a whole. Called at masters only."""
+        """Install a view that the masters' group has committed. ``event`` produced it, or is None for a snapshot.
+
+        This is called only on the masters.
+        """
         if view.epoch <= self.view.epoch:
             return
         if event is None or not masters.fits(self.view, event):
@@ -430,7 +439,7 @@ class ClsService:
         self._detection.arm()
 
     def _follow(self, effects: Sequence[gossip.Deliver[NodeEvent] | gossip.Pull]) -> None:
-        """Apply events in order, or request a whole view."""
+        """Perform the effects of gossip: apply events in order, or pull a whole view."""
         for effect in effects:
             match effect:
                 case gossip.Deliver(event, path):
@@ -459,7 +468,7 @@ class ClsService:
             self.env.log.info("%s could not pull the state from %s: %s", self.name, source, error)
 
     def adopt(self, view: View, source: str) -> None:
-        """Install a whole view, if it is newer than the present one. ``source``: the node that sent it."""
+        """Install a whole view that was received from the node ``source``, if it is newer than the current one."""
         if not self._state.running or view.cluster != self.view.cluster:
             return
         if self._is_foreign(view):
@@ -475,9 +484,10 @@ class ClsService:
         self._detection.arm()
 
     def _is_foreign(self, view: View) -> bool:
-        """Whether the view belongs to another cluster with the same name.
+        """Return whether the view belongs to another cluster with the same name.
 
-        Before its first members are online a cluster has no founders, but it knows the disks of its members.
+        Clusters are compared by the initial members of their shards. Until the first members are online there are none,
+        so this node's disk id is compared instead.
         """
         if self.view.founders and view.founders:
             return self.view.founders != view.founders
@@ -485,11 +495,11 @@ class ClsService:
         return here is not None and there is not None and here.disk == self._state.disk != there.disk
 
     def _meet_another_cluster(self, other: View, source: str) -> None:
-        """Two clusters with the same name have met. Neither may replace the other.
+        """Handle contact with another cluster that has the same name. Neither cluster may replace the other.
 
-        This node has founded its cluster by mistake if it is alone in it, or no node was ever online there, and the
-        other cluster knows this node with another data directory: it had lost its disk and was started before the
-        others.
+        Normally this only logs an error. It is fatal if this node has bootstrapped its cluster by mistake, because it
+        lost its disk and was started before the others. That is the case if the node is alone in its cluster, or no
+        node was ever online there, and the other cluster knows the node with a different data directory.
         """
         me, holds_nothing = other.members.get(self.name), self._state.is_alone or not self.view.founders
         if other.founders and holds_nothing and me is not None and me.disk != self._state.disk:
@@ -509,7 +519,7 @@ class ClsService:
             )  # fmt: skip
 
     def _sync_soon(self) -> None:
-        """Sync the history in the background. It need not be durable at once, because other nodes can send it again."""
+        """Sync the membership log in the background. It need not be durable yet, as other nodes can resend the view."""
         self._unsynced = True
         self._state.background("sync", self._sync())
 
@@ -522,16 +532,16 @@ class ClsService:
         old, self._state.view = self.view, view
         self._state.groups.replicas.follow(view.replicas)
         self.endpoint.epoch, self.endpoint.founding = view.epoch, view.founding
-        self._judge_own(view.members.get(self.name))
+        self._update_own_membership(view.members.get(self.name))
         for change in changes:
             self._track(change.new)
-        # Report only the last state of each member in this epoch. No node had the others in its view.
+        # Report only the last state of each member in this epoch. No view ever contained the intermediate ones.
         for change in {change.name: change for change in changes}.values():
             if change.state_changed:
                 self.env.events.publish(
                     "member", member=change.name, state=change.new.state.value, epoch=view.epoch, path=list(path)
                 )
-        if path:  # not for a view from the disk, in which all members are offline
+        if path:  # Skip a view read from disk, in which all members are offline.
             self.env.events.publish("view", epoch=view.epoch, online=list(view.online))
         if view.master != old.master and view.master is not None:
             self.env.events.publish("master", member=view.master, epoch=view.epoch)
@@ -547,7 +557,7 @@ class ClsService:
     def _track(self, member: Member) -> None:
         self._detection.track(member)
         if member.state is NodeState.LEFT and member.name != self.name:
-            # Later: the answer to its farewell may have to be repeated.
+            # Forget the peer only later, because the reply to its departure may have to be resent.
             asyncio.get_running_loop().call_later(self.config.comm.timeout_s, self._forget, member.name)
 
     def _forget(self, name: str) -> None:
@@ -555,10 +565,10 @@ class ClsService:
         if self._state.running and (member is None or member.state is NodeState.LEFT):
             self.endpoint.forget(name)
 
-    def _judge_own(self, me: Member | None) -> None:
-        """Update whether this node is a member in this life.
+    def _update_own_membership(self, me: Member | None) -> None:
+        """Update whether this node's current incarnation is a member, given its record ``me`` in the new view.
 
-        It joins again if it was expelled, and ends if it was removed.
+        The node rejoins if it was declared dead, and stops if it was removed or replaced.
         """
         was_member, mine = self.is_member, self._state.incarnation
         here = me is not None and me.address.tcp_port == self.endpoint.address.tcp_port
@@ -569,7 +579,7 @@ class ClsService:
         if self.is_member:
             self._expelled = False
         elif self._state.is_gone and ours:
-            self.env.log.warning("%s was removed from the cluster; it ends", self.name)
+            self.env.log.warning("%s was removed from the cluster; it is stopping", self.name)
             self._expelled = False
             self.on_left()
         elif was_member and me is not None and not ours:
@@ -579,7 +589,7 @@ class ClsService:
         elif was_member:
             # The node may also be unknown because another cluster has replaced its own, in which no node was online
             # yet.
-            self.env.log.warning("%s was taken for dead, or is unknown; it joins again", self.name)
+            self.env.log.warning("%s was declared dead, or is unknown; it joins again", self.name)
             self._rise(mine if me is None else me.incarnation)
             self._expelled = True
 

@@ -1,8 +1,8 @@
-"""What the parts of a node's membership share: its view, its failure detector and its replica of the masters' group.
+"""The state shared within a node's membership service: its view, failure detector and replica of the masters' group.
 
-:class:`~gostore.services.cls.service.ClsService` creates this object and installs new views in it. The driver of the
-detector, the leader's loop and the admission receive it instead of the whole service, together with the functions that
-they call.
+:class:`~gostore.services.cls.service.ClsService` creates this object and installs new views in it. The detector's
+driver, the leader's loop and the join procedure receive it, along with the callbacks they need, instead of the whole
+service.
 """
 
 from __future__ import annotations
@@ -24,15 +24,16 @@ from gostore.services.cls.masters import Join, NodeEvent
 from gostore.services.cls.swim import Swim
 
 MASTERS_GROUP: Final = 1 << 16
-"""Number of the masters' group in the node's log: below those of the shards."""
+"""The id of the masters' Raft group in the node's write-ahead log. It is lower than the ids of the shards' groups."""
 
 
 class State:
-    """Shared by the parts of one node's membership. ``committed`` is called with every view that the masters commit.
+    """The state shared by the parts of one node's membership service.
 
-    ``view``: the latest view that this node has installed. ``is_member``: this node is in it, alive, in its present
-    incarnation. ``running``: between start and stop. ``rest_port``, ``weight``: announced when the node joins.
-    ``policy``: the placement with which this node would found a cluster, None for the default.
+    ``view`` is the latest view that this node has installed. ``is_member`` is whether the node's current incarnation is
+    a live member in it. ``running`` is true between start and stop. ``rest_port`` and ``weight`` are announced when the
+    node joins. ``policy`` is the placement with which this node would bootstrap a cluster, or None for the default. The
+    callback ``committed`` is called with every view that the masters commit.
     """
 
     def __init__(
@@ -70,20 +71,20 @@ class State:
         self._busy: dict[str, asyncio.Task[None]] = {}
 
     def _commit(self, event: NodeEvent | None, view: View) -> None:
-        """What is restored from a snapshot while the group is opened is no news: the node does not run yet."""
+        """Forward a committed view to the service, except while the group restores its snapshot before the start."""
         if self.running:
             self._committed(event, view)
 
-    # this node
+    # This node
 
     @property
     def incarnation(self) -> int:
-        """This node's own: at least that of its endpoint, higher after refutations."""
+        """This node's current incarnation: that of its endpoint, or higher after it has refuted suspicions."""
         return self.swim.incarnation
 
     @property
     def is_gone(self) -> bool:
-        """Whether this node has left for good, in this life."""
+        """Whether this node has permanently left the cluster since it was started."""
         me = self.view.members.get(self.name)
         return me is not None and me.state is NodeState.LEFT and me.incarnation >= self.endpoint.incarnation
 
@@ -93,7 +94,7 @@ class State:
         return len(self.view.members) == 1 and self.name in self.view.members
 
     def join_request(self) -> Join:
-        """That of this node."""
+        """Return the request with which this node joins the cluster."""
         return Join(
             name=self.name,
             address=self.endpoint.address,
@@ -103,11 +104,11 @@ class State:
             disk=self.disk,
         )
 
-    # the masters' group
+    # The masters' group
 
     @property
     def leads(self) -> bool:
-        """Whether this node may decide: it leads the masters' group, and knows all that was committed before."""
+        """Whether this node may act as the master: it leads the masters' group and has applied all earlier commits."""
         return self.running and self.group.serves
 
     @property
@@ -116,12 +117,13 @@ class State:
 
     @property
     def committed(self) -> View:
-        """At the leader: the latest view there is."""
+        """The latest view in the local replica of the masters' group. On the leader, it is the latest that exists."""
         return self.machine.view
 
     def acting_master(self) -> str | None:
-        """Who leads, or knows who does, as seen from here; ``None`` while the masters look for a leader."""
-        if self.group.leader is not None and self.group.is_member:  # who was removed is not told of later ones
+        """Return the master, or else a node that should know it. Return ``None`` while the masters elect a leader."""
+        # A replica that was removed from the group does not learn of later leaders.
+        if self.group.leader is not None and self.group.is_member:
             return self.group.leader
         if self.votes and self.name in self.view.masters:
             return None
@@ -130,33 +132,37 @@ class State:
         return next((name for name in hints if name not in (None, self.name) and name not in suspected), None)
 
     def look_for_leaders(self, suspected: str) -> None:
-        """The groups that it leads should not wait for it; and if we are cut off ourselves, we lead no more."""
+        """Wake quiescent Raft groups that the ``suspected`` node leads, so that they can elect new leaders.
+
+        If this node is the master, also wake the masters' group, so that this node steps down if it is the one that is
+        partitioned.
+        """
         self.groups.wake(suspected)
         if self.leads:
             self.group.leave_quiet()
 
     def next_group(self) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
-        """At the leader: the next step of the masters' group towards the seats; ``None``: it is there."""
+        """Return the next (voters, learners) that the leader should give the masters' group, or ``None`` to keep it."""
         configuration = self.group.configuration
         return masters.next_group(self.committed, configuration.voters, configuration.learners, self.suspected())
 
-    # the others
+    # Other members
 
     def found_dead(self) -> dict[str, int]:
-        """name -> incarnation of members that this node found dead and the master has not declared so."""
+        """Return name -> incarnation of the members that this node found dead but the master has not declared dead."""
         return self.swim.in_status(swim.DEAD)
 
     def suspected(self) -> list[str]:
-        """Members that are suspected here, or found dead and not yet declared so by the master."""
+        """Return the members that this node suspects or has found dead, but that are not yet declared offline."""
         return sorted(self.swim.in_status(swim.SUSPECT, swim.DEAD)) if self.is_member else []
 
-    # background work
+    # Background tasks
 
     def background(self, what: str, work: Coroutine[Any, Any, None]) -> asyncio.Task[None] | None:
-        """Start a task unless one of this name is running. Returns ``None`` if one is, or if the node is stopping.
+        """Start a background task named ``what``. Return ``None`` if it already runs or the node is stopping.
 
-        A finished task counts as finished at once, before its done-callbacks run. Otherwise, a request in between would
-        be dropped, and nothing would repeat it.
+        A task counts as finished as soon as it is done, before its done-callbacks run. Otherwise a request in between
+        would be dropped and never retried.
         """
         known = self._busy.get(what)
         if not self.running or not (known is None or known.done()):

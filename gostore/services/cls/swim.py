@@ -1,44 +1,45 @@
-"""Failure detection: who does not answer any more. Pure: messages and the time go in, effects come out.
+"""The SWIM failure detector, with Lifeguard's extensions. It is pure: it takes messages and time, and returns effects.
 
 Theory of operation
 ===================
 Das, Gupta, Motivala: "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (DSN 2002).
 
-*Probes* (section 3). Once per period every member pings one other. No answer within ``direct_timeout_s``: it asks
-``indirect`` others to ping it in its place, for the path between the two may be broken and nothing else. No answer at
-the end of the period: the target is *suspected*. Targets are taken round robin from a list that is shuffled after each
-round (4.3), so that a dead member is found within 2 n - 1 periods at most, and in about 1.6 periods by at least one
-member.
+*Probes* (section 3). Once per period, every member pings one other. If no ack arrives within ``direct_timeout_s``, it
+asks ``indirect`` other members (helpers) to ping the target, because only the path between the two may be broken. If no
+ack has arrived by the end of the period, the target is *suspected*. Targets are taken round-robin from a list that is
+shuffled after each round (4.3). Each member therefore probes a dead member within 2 n - 1 periods, and some member does
+so in about 1.6 periods.
 
-*Suspicion* (4.2). A suspicion is a rumour. It becomes a death when it has stood for :meth:`SwimTunables.patience_s`,
-unless the suspect refutes it: it raises its *incarnation* and spreads that it is alive. A rumour of a higher
-incarnation overrides one of a lower; in the same one suspicion overrides life. Only a member raises its own number, so
-that an old rumour can neither kill nor revive it.
+*Suspicion* (4.2). A suspicion spreads as a rumour. The suspect is found dead after :meth:`SwimTunables.patience_s`,
+unless it refutes the suspicion: it increases its *incarnation* and spreads the rumour that it is alive. A rumour with a
+higher incarnation overrides one with a lower. Within one incarnation, "suspect" overrides "alive". Only a member
+increases its own incarnation, so an old rumour can neither kill nor revive it.
 
-*Rumours* travel piggyback on the probes (4.1), each a number of times logarithmic in the members, those that were sent
-least often first. A suspect is told of its suspicion with whatever is sent to it (the "buddy system" of Dadgar,
-Phillips, Currey: "Lifeguard", 2018, section III.C). Two of them do not wait for the next probe but are announced to
-``indirect`` others at once: a suspicion to those that shall confirm it, and a refutation. And who was accused once says
-its incarnation with all that it sends: members that joined since know the one that the master admitted, and what they
-said of that one would count nowhere.
+*Rumours* are piggybacked on the probes (4.1), those sent least often first. Each is sent a number of times that is
+logarithmic in the number of members. Every message to a suspect includes its suspicion (the "buddy system" of Dadgar,
+Phillips, Currey: "Lifeguard", 2018, section III.C). Two kinds of rumour do not wait for the next probe, but are sent to
+``indirect`` members immediately: a suspicion, so that they can confirm it, and a refutation. A member that has ever
+been suspected includes its incarnation in every message. Members that joined later know only the incarnation that the
+master admitted, and their rumours about that one would be ignored.
 
-*A death found here grants nothing*: it is reported to the service, and only the master takes a member off the rings,
-by an event that is committed. Until then the dead member is probed on; an answer from itself brings it back at once.
+*A local verdict of death does not change the membership.* It is reported to the service, and only the master takes a
+member off the rings, with a committed event. Until then the dead member is still probed, and an ack from that member
+clears it immediately.
 
-*Local health* (Lifeguard, III.A). Who cannot hear in time must not accuse others. A member counts what speaks against
-itself, from 0 to ``health_max``: a probe that failed counts as many as there are helpers that said nothing at all (a
-helper that gets no answer says so by a *nack*, so that its silence is about us; without helpers it counts 1), and a
-suspicion of this member that it has to refute counts 1; each probe that is answered takes 1 off. Its period and its
-time-outs are (1 + that number) times as long. And when :meth:`tick` comes later than ``late_s`` after it was due (the
-loop was blocked, the process was stopped), all deadlines that run are put off by as much and by the time of an answer,
-for the answers may be waiting unread in the sockets.
+*Local health* (Lifeguard, III.A). A member that is slow to receive messages must not accuse others. Each member keeps a
+score of evidence against itself, from 0 to ``health_max``. A failed probe adds the number of helpers that did not reply
+at all, or 1 if there were no helpers. (A helper that gets no ack sends a *nack*, so its silence points to the prober.)
+Refuting a suspicion adds 1, and each successful probe subtracts 1. The member's period and timeouts are multiplied by
+(1 + score). If :meth:`tick` is called more than ``late_s`` after it was due (the loop was blocked, or the process was
+suspended), all pending deadlines are postponed by that delay plus one ack timeout, because acks may be waiting unread
+in the sockets.
 
-*Confirmations* (Lifeguard, III.B). A suspicion of one member alone stands long, for it may be the accuser who is in
-trouble; each other member that finds the same by its own probe shortens it: see :meth:`SwimTunables.patience_s`. So a
-rumour carries the names of the first accusers, and is told again when one has come.
+*Confirmations* (Lifeguard, III.B). A suspicion by a single member has a long timeout, because the accuser may be the
+faulty node. Each other member whose own probe fails shortens it; see :meth:`SwimTunables.patience_s`. A rumour
+therefore carries the names of the first accusers, and is spread again when one is added.
 
-*The lost* are members that were declared offline. Now and then one is pinged, so that the two sides of a healed
-partition hear of each other.
+*Lost members* are those that were declared offline. One of them is pinged occasionally, so that the two sides of a
+healed partition find each other.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ from gostore.core.ports import Rng
 
 ALIVE: Final = "alive"
 SUSPECT: Final = "suspect"
-DEAD: Final = "dead"  # found here; never a rumour
+DEAD: Final = "dead"  # A local verdict that is never spread as a rumour.
 
 PING: Final = "ping"
 ACK: Final = "ack"
@@ -63,60 +64,75 @@ PING_REQ: Final = "ping_req"
 NACK: Final = "nack"
 
 RELAYS_MAX: Final = 1024
-"""Pings made for other members whose answers are awaited. Beyond this, the oldest is forgotten."""
+"""The maximum pings in flight on behalf of other members (indirect probes). Beyond it, the oldest is forgotten."""
 
 RUMOURS_MAX: Final = 1024
-"""Rumours that wait to be sent, one per member. Beyond this, the one that was sent most often is dropped."""
+"""The maximum rumours queued for sending, at most one per member. Beyond it, the one sent most often is dropped."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwimTunables:
-    """Time constants in seconds, counts without a unit. A dead member is declared after about
+    """The tuning parameters of the SWIM failure detector. Times are in seconds.
 
-    ``period_s x (1.6 + 1 / 2) + suspicion_s``, and the load is ``2 x members / period_s`` messages in the cluster.
+    A failure is detected after about ``period_s x (1.6 + 1 / 2) + suspicion_s``. The load on the whole cluster is
+    ``2 x members / period_s`` messages per second.
     """
 
     period_s: float
-    """One probe per member. Shorter: found sooner; load and false suspicions rise in proportion."""
+    """The interval between a member's probes. A shorter one detects failures sooner; load and false suspicions rise."""
     direct_timeout_s: float
-    """Wait for the direct answer. Above the 99.9th percentile of a round trip, below ``period_s``: what remains of the
-    period is for the indirect probes."""
+    """How long a probe waits for a direct ack before it tries indirect probes, which get the rest of the period.
+
+    It should be above the 99.9th percentile of the round-trip time and below ``period_s``.
+    """
     indirect: int = 3
-    """Others who are asked to probe. With loss p per message a live target is suspected with about
-    (1 - (1 - p)^2) x (1 - (1 - p)^4)^indirect: at p = 5 % and 3 others once in 1,600 probes."""
+    """The number of other members that are asked to probe a target that did not ack directly.
+
+    With a message loss rate p, a live target is suspected with a probability of about (1 - (1 - p)^2) x (1 - (1 -
+    p)^4)^indirect. For p = 5 % and 3 helpers, that is once in 1,600 probes.
+    """
     suspicion_periods: float
-    """A suspicion stands for at least ``suspicion_periods x period_s x max(1, log10(members))`` (the paper's alpha):
-    time for the rumour to reach the suspect and for its refutation to come back. Longer: fewer live members die; the
-    dead are served longer."""
+    """The factor of the minimum suspicion timeout, ``suspicion_periods x period_s x max(1, log10(members))``.
+
+    This is the paper's alpha. The timeout must let the rumour reach the suspect and its refutation return. With a
+    larger value, fewer live members are declared dead, but dead ones stay in service longer.
+    """
     suspicion_factor: float
-    """A suspicion that no other member confirms lasts this many times longer (the paper's beta)."""
+    """The factor by which an unconfirmed suspicion outlasts the minimum suspicion timeout (the paper's beta)."""
     confirmations: int = 3
-    """The number of further accusers that reduces it to the minimum (the paper's K)."""
+    """The number of additional accusers that reduces the suspicion timeout to its minimum (the paper's K)."""
     health_max: int
-    """Periods and time-outs grow up to (1 + this) times (the paper's S). Larger: a member in trouble sends less, and
-    takes longer to recover."""
+    """The upper bound of the local health score: periods and timeouts grow up to (1 + this) times (the paper's S).
+
+    With a larger value, a degraded member sends less and takes longer to recover.
+    """
     nack_share: float = 0.8
-    """A helper reports that it had no answer after this part of ``direct_timeout_s``. The rest is for its message."""
+    """The fraction of ``direct_timeout_s`` after which a helper without an ack sends a nack; the rest is for transit.
+    """
     retransmit: float = 2.0
-    """A rumour is told ``retransmit x ln(members + 1)`` times by each. With c tellings each, a member misses it with
-    about e^-c; more: surer, larger packets."""
+    """The retransmission factor: each member sends a rumour ``retransmit x ln(members + 1)`` times.
+
+    With c transmissions per member, a member misses the rumour with a probability of about e^-c. A larger value is more
+    reliable but makes packets larger.
+    """
     rumours_per_message_max: int = 8
-    """About 40 bytes each; a packet stays below 500 bytes."""
+    """The maximum rumours piggybacked on one message. At about 40 bytes each, a packet stays below 500 bytes."""
     late_s: float
-    """If a tick is later than this, the member was suspended. Above the jitter of a busy loop."""
+    """The delay of a tick beyond which the member assumes it was suspended. It must exceed a busy loop's jitter."""
     reconnect_periods: int = 5
-    """The cluster as a whole pings one lost member in this number of periods."""
+    """The average number of periods in which the cluster as a whole pings one offline member."""
 
     def suspicion_s(self, members: int) -> float:
-        """The minimum duration of a suspicion."""
+        """Return the minimum suspicion timeout in seconds for a cluster of this size."""
         return self.suspicion_periods * self.period_s * max(1.0, math.log10(max(1, members)))
 
     def patience_s(self, members: int, confirmations: int) -> float:
-        """How long a suspicion stands that so many others have confirmed.
+        """Return the suspicion timeout in seconds, given how many other members have confirmed it (Lifeguard, III.B).
 
-        ``max - (max - min) x log(confirmations + 1) / log(wanted + 1)``, at least ``min = suspicion_s``, with
-        ``max = suspicion_factor x min`` and ``wanted``: ``confirmations`` of the tunables, or as many as there can be
-        beside the suspect and its first accuser; none: ``min``. (Lifeguard, III.B)
+        The timeout is ``max - (max - min) x log(confirmations + 1) / log(wanted + 1)``, but at least ``min``, where
+        ``min = suspicion_s`` and ``max = suspicion_factor x min``. ``wanted`` is the tunable ``confirmations``, limited
+        to the number of members other than the suspect and its first accuser. If there are none, the timeout is
+        ``min``.
         """
         least, wanted = self.suspicion_s(members), min(self.confirmations, members - 2)
         if wanted < 1:
@@ -125,19 +141,23 @@ class SwimTunables:
         return max(least, most - (most - least) * math.log(confirmations + 1) / math.log(wanted + 1))
 
     def tellings(self, members: int) -> int:
+        """Return how many times each member transmits a rumour in a cluster of this size."""
         return math.ceil(self.retransmit * math.log(members + 1))
 
 
 DIRECT_DELAYS: Final = 2.0
-"""A probe waits at least this number of present delays (:mod:`gostore.core.pace`) for the direct answer, and a period
-lasts at least twice as long. Larger: fewer false suspicions on a busy machine; smaller: failures are found sooner."""
+"""The minimum timeout of a direct probe, as a multiple of the measured delay (:mod:`gostore.core.pace`).
+
+A period lasts at least twice as long. A larger value gives fewer false suspicions on a busy machine; a smaller one
+detects failures sooner.
+"""
 
 SUSPICION_DELAYS: Final = 8.0
-"""A suspicion lasts at least this number of delays: time for the rumour, the refutation, and lost messages."""
+"""The minimum suspicion timeout, as a multiple of the measured delay. It covers rumour, refutation and message loss."""
 
 
 class Paced(SwimTunables):
-    """The constants of a profile, with times that follow the pace of the machine."""
+    """SWIM parameters with adaptive timeouts: those of a profile, lengthened when the measured delays are high."""
 
     __slots__ = ("_base", "_pace")
     _base: SwimTunables
@@ -167,11 +187,11 @@ class Paced(SwimTunables):
 
 
 PROFILES: Final[dict[str, SwimTunables]] = {
-    # Loopback and labs: round trips of a millisecond; a dead node is off the rings within about two seconds.
+    # For loopback and labs, with round trips of a millisecond. A dead node is off the rings in about two seconds.
     "fast": SwimTunables(
         period_s=0.2, direct_timeout_s=0.1, suspicion_periods=5.0, suspicion_factor=3.0, health_max=3, late_s=0.05
     ),
-    # Real networks: the values of memberlist's DefaultLANConfig.
+    # For real networks. These are the values of memberlist's DefaultLANConfig.
     "lan": SwimTunables(
         period_s=1.0, direct_timeout_s=0.5, suspicion_periods=4.0, suspicion_factor=6.0, health_max=8, late_s=0.25
     ),
@@ -180,7 +200,7 @@ PROFILES: Final[dict[str, SwimTunables]] = {
 
 @dataclass(frozen=True, slots=True)
 class Rumour:
-    """A report about a member. ``status``: alive or suspect. ``by``: the members whose own probes failed."""
+    """A gossiped report that a member is alive or suspect (``status``). ``by`` lists its accusers."""
 
     name: str
     status: str
@@ -192,7 +212,7 @@ class Rumour:
 
     @classmethod
     def from_wire(cls, wire: Any) -> Rumour:
-        """Raises ``ValueError`` on anything that :meth:`to_wire` did not make."""
+        """Deserialize a rumour. Raises ``ValueError`` for anything that :meth:`to_wire` did not produce."""
         match wire:
             case [str(name), "alive" | "suspect" as status, int(incarnation), [*by]] if incarnation >= 0 and all(
                 isinstance(accuser, str) for accuser in by
@@ -203,7 +223,11 @@ class Rumour:
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """``seq``: chosen by the sender of the ping, and returned in the answer. ``target``: of a ping_req."""
+    """A SWIM message (ping, ack, ping_req or nack) with piggybacked rumours.
+
+    The sender of a ping chooses ``seq``, and the reply echoes it. ``target`` is the member that a ping_req asks to
+    probe.
+    """
 
     kind: str
     seq: int
@@ -213,13 +237,15 @@ class Message:
 
 @dataclass(frozen=True, slots=True)
 class Send:
+    """The effect "send this message to the member ``to``"."""
+
     to: str
     message: Message
 
 
 @dataclass(frozen=True, slots=True)
 class Suspected:
-    """``first_hand``: this member's own probe failed. Otherwise it received the rumour."""
+    """The effect that reports a new suspicion. ``first_hand`` means that this member's probe failed, not a rumour."""
 
     name: str
     incarnation: int
@@ -228,7 +254,7 @@ class Suspected:
 
 @dataclass(frozen=True, slots=True)
 class Cleared:
-    """A member that was suspected or taken for dead is alive."""
+    """The effect that reports that a member that was suspected or found dead is alive."""
 
     name: str
     incarnation: int
@@ -236,7 +262,7 @@ class Cleared:
 
 @dataclass(frozen=True, slots=True)
 class Died:
-    """A suspicion was not refuted in time. ``incarnation``: that of the dead member."""
+    """The effect that reports a member's ``incarnation`` as dead, because it did not refute a suspicion in time."""
 
     name: str
     incarnation: int
@@ -244,7 +270,7 @@ class Died:
 
 @dataclass(frozen=True, slots=True)
 class Refuted:
-    """This member was suspected, and has raised its incarnation to this value."""
+    """The effect that reports that this member has refuted a suspicion by increasing its incarnation to this value."""
 
     incarnation: int
 
@@ -253,9 +279,10 @@ Effect = Send | Suspected | Cleared | Died | Refuted
 
 
 class _Peer:
-    """``accusers``, ``suspected_s``: who suspects the member, and since when.
+    """The failure detector's state for one monitored member.
 
-    ``deadline_s``: when it counts as dead.
+    ``accusers`` lists the members that suspect it, ``suspected_s`` is when the suspicion began, and ``deadline_s`` is
+    when the member will count as dead.
     """
 
     __slots__ = ("accusers", "deadline_s", "incarnation", "name", "status", "suspected_s")
@@ -270,9 +297,10 @@ class _Peer:
 
 
 class _Probe:
-    """The probe of this period. ``direct_s``: when other members are asked to help; infinity afterwards.
+    """The probe in flight in the current period.
 
-    ``helpers``: how many were asked. ``nacks``: how many of them reported that they had no answer.
+    ``direct_s`` is the time at which indirect probes start, and infinity once they have. ``helpers`` is the number of
+    members asked to probe indirectly, and ``nacks`` the number of them that reported no ack.
     """
 
     __slots__ = ("direct_s", "helpers", "incarnation", "nacks", "peer", "seq")
@@ -286,9 +314,10 @@ class _Probe:
 
 
 class Swim:
-    """The failure detector of one member. Call :meth:`tick` at :attr:`due_s`, and :meth:`receive` for each message.
+    """The SWIM failure detector of one member.
 
-    ``incarnation`` is this member's own. ``now_s`` is any monotonic time, the same for all calls.
+    Call :meth:`tick` at :attr:`due_s`, and :meth:`receive` for each message. ``incarnation`` is this member's own.
+    ``now_s`` may come from any monotonic clock, but from the same one in all calls.
     """
 
     def __init__(self, name: str, incarnation: int, tunables: SwimTunables, rng: Rng, now_s: float) -> None:
@@ -307,7 +336,7 @@ class Swim:
         self._relays: dict[int, tuple[str, int, float]] = {}
         self._nacks: deque[tuple[float, int]] = deque(maxlen=RELAYS_MAX)
         self.health = 0
-        """Signs that this member itself has a problem; 0 means none."""
+        """Lifeguard's local health score, which counts the signs that this member itself is faulty; 0 is healthy."""
         self._rumours: dict[str, tuple[Rumour, int]] = {}
         self._was_accused = False
         self.counts = dict.fromkeys(("probes", "indirect", "suspected", "cleared", "died", "refuted", "late"), 0)
@@ -315,7 +344,7 @@ class Swim:
         self.begin(now_s)
 
     def begin(self, now_s: float) -> None:
-        """Begin at this time. The first probe follows within a period, at a random time.
+        """Schedule the first probe at a random time within one period from ``now_s``.
 
         Otherwise, members that start together would probe together.
         """
@@ -332,17 +361,17 @@ class Swim:
         peer = self._peers.get(name)
         if peer is None:
             self._peers[name] = _Peer(name, incarnation)
-            # At a random place of this round (section 4.3).
+            # Insert it at a random position in the rest of this round (section 4.3).
             self._order.insert(self._rng.randrange(self._position, len(self._order) + 1), name)
         elif incarnation > peer.incarnation:
             peer.incarnation, peer.status = incarnation, ALIVE
 
     def remove(self, name: str, *, lost: bool = False) -> None:
-        """Stop monitoring a member. ``lost``: it may return, so it is pinged now and then."""
+        """Stop monitoring a member. If it is ``lost`` (offline), it may return, so it is still pinged occasionally."""
         if self._peers.pop(name, None) is not None:
-            place = self._order.index(name)
-            del self._order[place]
-            self._position -= place < self._position
+            index = self._order.index(name)
+            del self._order[index]
+            self._position -= index < self._position
             self._rumours.pop(name, None)
         if self._probe is not None and self._probe.peer.name == name:
             self._probe = None
@@ -352,7 +381,7 @@ class Swim:
             self._lost.pop(name, None)
 
     def in_status(self, *statuses: str) -> dict[str, int]:
-        """name -> incarnation of the members that have one of these statuses in the opinion of this member."""
+        """Return the members that this detector regards as having one of these statuses, with their incarnations."""
         return {peer.name: peer.incarnation for peer in self._peers.values() if peer.status in statuses}
 
     def status(self, name: str) -> str | None:
@@ -360,19 +389,19 @@ class Swim:
         return peer.status if peer is not None else None
 
     def vouch(self, name: str) -> list[Effect]:
-        """The member has answered in another way: drop all suspicions against it."""
+        """Clear any suspicion of a member, because it has replied outside the SWIM protocol."""
         peer = self._peers.get(name)
         return self._clear(peer, peer.incarnation) if peer is not None and peer.status != ALIVE else []
 
     def rise(self, above: int) -> None:
-        """Raise the own incarnation above this one."""
+        """Increase this member's incarnation to a value greater than ``above``."""
         self.incarnation = max(self.incarnation, above + 1)
 
     # Time
 
     @property
     def due_s(self) -> float:
-        """When to call :meth:`tick` next. An earlier call has no effect."""
+        """The time at which to call :meth:`tick` next. An earlier call has no effect."""
         due_s = self._period_s
         if self._probe is not None:
             due_s = min(due_s, self._probe.direct_s)
@@ -383,9 +412,10 @@ class Swim:
         return due_s
 
     def tick(self, now_s: float) -> list[Effect]:
+        """Process the timeouts that are due, start the next probe if its period has begun, and return the effects."""
         late_s = now_s - self.due_s
         if late_s > self.tunables.late_s:
-            self._put_off(late_s)
+            self._postpone_deadlines(late_s)
         effects: list[Effect] = []
         while self._nacks and self._nacks[0][0] <= now_s:
             relay = self._relays.get(self._nacks.popleft()[1])
@@ -407,8 +437,8 @@ class Swim:
                 effects.append(Died(name, incarnation))
         return effects
 
-    def _put_off(self, late_s: float) -> None:
-        """This member was suspended: postpone all deadlines, because answers may wait unread in its sockets."""
+    def _postpone_deadlines(self, late_s: float) -> None:
+        """Postpone all deadlines after this member was suspended, because acks may be waiting unread in its sockets."""
         self.counts["late"] += 1
         late_s += self.tunables.direct_timeout_s
         self._period_s += late_s
@@ -424,7 +454,7 @@ class Swim:
         effects: list[Effect] = []
         if self._probe is not None:
             probe, self._probe = self._probe, None
-            self._feel(probe.helpers - probe.nacks if probe.helpers else 1)
+            self._adjust_health(probe.helpers - probe.nacks if probe.helpers else 1)
             # Suspect the incarnation that was probed. The member may have returned or refuted a suspicion meanwhile.
             effects += self._suspect(probe.peer, probe.incarnation, (self.name,), now_s)
         period_s = self.tunables.period_s * (1 + self.health)
@@ -443,13 +473,13 @@ class Swim:
         return effects
 
     def seek(self, most: int) -> list[Effect]:
-        """Ping this number of lost members, in turn, in addition to the random pings."""
+        """Ping up to ``most`` offline members, round-robin, in addition to the occasional random pings."""
         called = list(self._lost)[:most]
         for name in called:
             self._lost[name] = self._lost.pop(name)
         return [Send(name, Message(PING, self._next_seq())) for name in called]
 
-    def _feel(self, worse: int) -> None:
+    def _adjust_health(self, worse: int) -> None:
         self.health = min(max(0, self.health + worse), self.tunables.health_max)
 
     def _next_target(self) -> _Peer | None:
@@ -462,7 +492,7 @@ class Swim:
         return self._peers[self._order[self._position - 1]]
 
     def _probe_indirectly(self, probe: _Probe) -> list[Effect]:
-        helpers = self._some_but(probe.peer.name)
+        helpers = self._sample_helpers(probe.peer.name)
         self.counts["indirect"] += bool(helpers)
         probe.helpers = len(helpers)
         return [self._send(helper, PING_REQ, probe.seq, probe.peer.name) for helper in helpers]
@@ -496,7 +526,7 @@ class Swim:
             effects.append(self._send(relay[0], ACK, relay[1]))
         if self._probe is not None and self._probe.seq == seq:
             self._probe = None
-            self._feel(-1)
+            self._adjust_health(-1)
         peer = self._peers.get(source)
         if peer is not None and peer.status == DEAD:
             effects += self._clear(peer, peer.incarnation)
@@ -512,7 +542,7 @@ class Swim:
                 return []
             self.incarnation = rumour.incarnation + 1
             self.counts["refuted"] += 1
-            self._feel(1)
+            self._adjust_health(1)
             return [Refuted(self.incarnation), *self._announce(rumour.name)]
         peer = self._peers.get(rumour.name)
         if peer is None:
@@ -524,7 +554,7 @@ class Swim:
         return self._clear(peer, rumour.incarnation)
 
     def _suspect(self, peer: _Peer, incarnation: int, by: Sequence[str], now_s: float) -> list[Effect]:
-        """``by``: the accusers. After a failed probe, this is the member itself."""
+        """Start or confirm a suspicion of a peer. ``by`` lists the accusers: this member, if its own probe failed."""
         if incarnation < peer.incarnation or (incarnation == peer.incarnation and peer.status == DEAD):
             return []
         known = peer.accusers if incarnation == peer.incarnation and peer.status == SUSPECT else None
@@ -544,14 +574,14 @@ class Swim:
         return [*effects, *self._announce(peer.name)] if first_hand else effects
 
     def _clear(self, peer: _Peer, incarnation: int) -> list[Effect]:
-        doubted = peer.status != ALIVE
+        was_suspected = peer.status != ALIVE
         if incarnation > peer.incarnation:
             self._tell(Rumour(peer.name, ALIVE, incarnation))
         else:
             self._rumours.pop(peer.name, None)
         peer.status, peer.incarnation = ALIVE, incarnation
-        self.counts["cleared"] += doubted
-        return [Cleared(peer.name, incarnation)] if doubted else []
+        self.counts["cleared"] += was_suspected
+        return [Cleared(peer.name, incarnation)] if was_suspected else []
 
     # Rumours
 
@@ -560,10 +590,10 @@ class Swim:
 
         The answers to these pings are ignored.
         """
-        return [self._send(name, PING, self._next_seq()) for name in self._some_but(about)]
+        return [self._send(name, PING, self._next_seq()) for name in self._sample_helpers(about)]
 
-    def _some_but(self, name: str) -> list[str]:
-        """``indirect`` other members that are not dead, or all if there are fewer."""
+    def _sample_helpers(self, name: str) -> list[str]:
+        """Return ``indirect`` random members (or all, if there are fewer) that are neither dead nor ``name``."""
         others = [other for other, peer in self._peers.items() if peer.status != DEAD and other != name]
         return self._rng.sample(others, min(self.tunables.indirect, len(others)))
 
@@ -577,22 +607,22 @@ class Swim:
         return Send(to, Message(kind, seq, target, tuple(self._pick_rumours(to))))
 
     def _pick_rumours(self, to: str) -> Iterable[Rumour]:
-        told = [Rumour(self.name, ALIVE, self.incarnation)] if self._was_accused else []
+        picked = [Rumour(self.name, ALIVE, self.incarnation)] if self._was_accused else []
         peer = self._peers.get(to)
         if peer is not None and peer.status != ALIVE:
-            told.append(Rumour(to, SUSPECT, peer.incarnation, peer.accusers))
+            picked.append(Rumour(to, SUSPECT, peer.incarnation, peer.accusers))
         if self._rumours:
-            room = self.tunables.rumours_per_message_max - len(told)
-            fresh = heapq.nlargest(room, self._rumours.values(), key=lambda entry: entry[1])
+            capacity = self.tunables.rumours_per_message_max - len(picked)
+            fresh = heapq.nlargest(capacity, self._rumours.values(), key=lambda entry: entry[1])
             for rumour, left in fresh:
                 if rumour.name == to:
                     continue
-                told.append(rumour)
+                picked.append(rumour)
                 if left > 1:
                     self._rumours[rumour.name] = (rumour, left - 1)
                 else:
                     del self._rumours[rumour.name]
-        return told
+        return picked
 
     def _next_seq(self) -> int:
         self._seq += 1

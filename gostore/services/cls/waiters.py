@@ -1,4 +1,4 @@
-"""Waiting for a view: who awaits a condition is resumed by the change that fulfils it."""
+"""Lets coroutines wait until the membership view satisfies a condition."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from gostore.core.errors import GoStoreError, Timeout
 
 
 class Waiters:
-    """Those who wait on one node."""
+    """The coroutines of one node that are waiting for a membership view that satisfies their predicate."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -19,7 +19,7 @@ class Waiters:
     async def wait(
         self, current: Callable[[], View], predicate: Callable[[View], bool], timeout_s: float | None
     ) -> View:
-        """The first view, from ``current()`` on, for which ``predicate`` holds. Raises :class:`Timeout`."""
+        """Return the first view, starting with ``current()``, that satisfies ``predicate``. Raises :class:`Timeout`."""
         if predicate(current()):
             return current()
         future: asyncio.Future[View] = asyncio.get_running_loop().create_future()
@@ -29,7 +29,7 @@ class Waiters:
                 return await future
         except TimeoutError:
             view = current()
-            if predicate(view):  # it came together with the time-out
+            if predicate(view):  # The view arrived at the same moment as the timeout.
                 return view
             states = ", ".join(f"{name} {member.state}" for name, member in view.members.items()) or "nobody"
             raise Timeout(
@@ -39,11 +39,13 @@ class Waiters:
             self._waiting.pop(future, None)
 
     def tell(self, view: View) -> None:
+        """Resume the waiters whose predicate holds for this new view."""
         for future, predicate in tuple(self._waiting.items()):
             if not future.done() and predicate(view):
                 future.set_result(view)
 
     def stop(self, error: GoStoreError) -> None:
+        """Fail all waiters with ``error``."""
         for future in tuple(self._waiting):
             if not future.done():
                 future.set_exception(error)

@@ -257,7 +257,7 @@ def test_a_probe_of_the_former_life_does_not_accuse_the_next() -> None:
 class Indifferent(Swim):
     """Lifeguard's local health taken away."""
 
-    def _feel(self, worse: int) -> None:
+    def _adjust_health(self, worse: int) -> None:
         pass
 
 
