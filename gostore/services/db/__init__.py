@@ -1,4 +1,9 @@
-"""The database: containers of nested objects, transactions, shards with replicated logs."""
+"""The database service: a sharded, replicated store of nested objects in containers, with transactions.
+
+:mod:`gostore.services.db.service` has the remote functions, and :mod:`gostore.services.db.router` forwards requests to
+the leader of a shard. A shard (:mod:`gostore.services.db.shard`) is a state machine
+(:mod:`gostore.services.db.machine`) on top of a replicated log (:mod:`gostore.services.db.raft`).
+"""
 
 from gostore.services.db.service import DbService
 

@@ -1,27 +1,28 @@
-"""One cut through all shards, for a backup: the state of a single instant, kept by the leaders while it is read.
+"""A consistent cut across all shards for a backup: the state at one instant, kept by the leaders while it is read.
 
 Theory of operation
 ===================
-A snapshot of each shard, taken one by one, is no snapshot of the database: a transaction across shards may be in one
-and not in the other. The cut is a *double collect* (Afek et al., "Atomic Snapshots of Shared Memory", JACM 1993): look
-at every shard, then look at every shard again; if none has changed, there was an instant at which all were as they were
-seen. Under load something always changes, so the shards are asked to *hold* first:
+Snapshots of the shards taken one by one are not a snapshot of the database: a cross-shard transaction may be in one and
+not in another. The cut is a *double collect* (Afek et al., "Atomic Snapshots of Shared Memory", JACM 1993): read every
+shard, then read every shard again. If none has changed, there was an instant at which all had the state that was read.
+Under load something always changes, so the shards first pause new transactions:
 
-1. ``hold``: the leader lets new transactions wait at its gate. Those that have begun go on, so that there is no
-   deadlock. The gate opens by itself after :data:`HOLD_S`.
-2. ``pin``: as soon as no transaction is prepared, the leader notes all objects (references, no copies of values).
-3. ``confirm``: when all shards are pinned, each says whether its objects are still those that it pinned, and no
-   transaction is prepared. If one says no, or is another leader now, the cut is tried again.
+1. ``hold``: the leader closes a *gate* at which new transactions wait. Transactions in progress continue, so there is
+   no deadlock. The gate opens automatically after :data:`HOLD_S`.
+2. ``pin``: as soon as no transaction is prepared, the leader records references to all objects. Values are not copied.
+3. ``confirm``: when all shards are pinned, each reports whether its objects are unchanged and no transaction is
+   prepared. If one reports a change, or has a different leader now, the cut is retried.
 4. ``release``: the gates open.
 
-Why that is enough: every confirmation begins after every pin has ended, and both are preceded by a read barrier. A
-transaction that is executed in the pin of one shard was prepared in all others before it was decided; in another shard
-it is therefore in the pin too, or still prepared when that one confirms, or executed between, and both forbid the cut.
-The holding is for progress only: correctness does not hang on a gate that stays closed, nor on a clock.
+This is sufficient because every confirmation begins after every pin has ended, and a read barrier precedes both. A
+transaction that is included in the pin of one shard was prepared in all others before it was decided. In another shard
+it is therefore either in the pin too, or still prepared when that shard confirms, or was executed in between. The last
+two cases make the cut fail. Holding serves only liveness: safety depends neither on a gate staying closed nor on a
+clock.
 
-A pin weighs a reference and a small tuple for each object, and the values that are replaced while it is kept. It is
-dropped when the backup is done, or when it was not read for :data:`IDLE_S`. A backup asks all nodes of its cut
-several times in that while, also those that it is not reading.
+A pin costs a reference and a small tuple per object, plus the values that are overwritten while it is kept. It is
+dropped when the backup ends, or when it has not been read for :data:`IDLE_S`. Within that time a backup contacts all
+nodes of its cut several times, including those that it is not reading.
 """
 
 from __future__ import annotations
@@ -36,35 +37,38 @@ from gostore.env import Env
 from gostore.services.db.mvcc import Store, Stored
 
 HOLD_S: Final = 1.0
-"""The longest that a gate stays closed. Longer: a cut succeeds on a slower cluster; shorter: writers wait less when the
-node that takes the cut dies."""
+"""The maximum seconds for which a shard pauses new transactions while a backup takes its cut.
+
+A longer time lets a cut succeed on a slower cluster. A shorter one blocks writers less if the node that takes the cut
+dies.
+"""
 
 ATTEMPTS_MAX: Final = 16
-"""Of one cut; between two of them everybody gets his turn."""
+"""The maximum attempts at taking one cut. The paused transactions can run between two attempts."""
 
 ROUNDS_MAX: Final = 4
-"""Pins and confirmations while the gates are closed once: what had begun before may still end in the first."""
+"""The maximum pin-and-confirm rounds per attempt. Transactions that were in progress may make the first round fail."""
 
 PAUSE_S: Final = (0.02, 0.5)
-"""Between two attempts: from, doubling, to."""
+"""The initial and maximum pause in seconds between two attempts at a cut (exponential backoff)."""
 
 IDLE_S: Final = 30.0
-"""A cut that was not read for so long is dropped: its backup has ended."""
+"""Seconds without a read after which a cut is dropped, on the assumption that its backup has ended."""
 
 CUTS_MAX: Final = 2
-"""Kept by one node at a time; more backups are refused as unavailable."""
+"""The maximum cuts that one node keeps at a time. Further backups fail as unavailable."""
 
 PAGE_ROWS_MAX: Final = 4096
 PAGE_SIZE_BYTES_MAX: Final = 512 * 1024
-"""Of one answer; at least one object is in it."""
+"""The maximum size of one page of backup data. A page always holds at least one object."""
 
 AskAll = Callable[[str, list[Any], float], Awaitable[list[Any]]]
-"""(function, arguments, deadline) -> the answers of all shards, in order; raises the first error."""
+"""Calls (function, arguments, deadline) on all shards and returns their replies in order, or raises the first error."""
 
 
 @dataclass(slots=True)
 class Gate:
-    """Where new transactions of a shard wait while a cut is taken."""
+    """The barrier at which a shard's new transactions wait while a backup takes its cut."""
 
     cut: str
     until_s: float
@@ -73,21 +77,24 @@ class Gate:
 
 @dataclass(slots=True)
 class _Pin:
+    """The objects of one shard at the instant at which it was pinned for a backup."""
+
     store: Store
     newest: int
     rows: dict[str, tuple[list[str], list[Stored]]]
-    """Container -> keys, and what is under each: no new object for each of millions, while nothing else runs."""
+    """For each container, parallel lists of keys and values. This avoids an allocation per object in a blocking step.
+    """
 
 
 class Pins:
-    """What this node keeps for backups: cut -> shard -> the objects of an instant."""
+    """The point-in-time shard states that this node keeps for running backups, by cut and shard."""
 
     def __init__(self) -> None:
         self._cuts: dict[str, dict[int, _Pin]] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
 
     def keep(self, cut: str, shard: int, store: Store) -> None:
-        """Raises ``Unavailable`` when other cuts are kept."""
+        """Pin the current objects of a shard for a cut. Raises ``Unavailable`` if too many other cuts are kept."""
         if cut not in self._cuts and len(self._cuts) >= CUTS_MAX:
             raise Unavailable(f"{CUTS_MAX} backups run already, or ended less than {IDLE_S:g} s ago: try again later")
         rows = {container: store.columns(container) for container in store.containers()}
@@ -95,16 +102,19 @@ class Pins:
         self._touch(cut)
 
     def unchanged(self, cut: str, shard: int, store: Store) -> bool:
-        """Whether the objects of the shard are those that were pinned here."""
+        """Return whether the shard's objects are still exactly those that were pinned here for this cut."""
         pin = self._cuts.get(cut, {}).get(shard)
         return pin is not None and pin.store is store and pin.newest == store.newest
 
     def containers(self, cut: str, shard: int) -> list[list[Any]]:
-        """[[name inside the shards, number of objects], ...]. Raises ``NotFound``."""
+        """Return [[physical name, object count], ...] for the containers of a pinned shard. Raises ``NotFound``."""
         return [[container, len(keys)] for container, (keys, _) in self._pin(cut, shard).rows.items()]
 
     def page(self, cut: str, shard: int, container: str, place: int) -> list[Any]:
-        """[[[key, packed], ...], next place or None], by key. Raises ``NotFound``."""
+        """Return a page of a pinned container's objects in key order, starting at the offset ``place``.
+
+        The result is [[[key, packed value], ...], next offset or None]. Raises ``NotFound`` if the pin is gone.
+        """
         keys, values = self._pin(cut, shard).rows.get(container, ([], []))
         page: list[list[Any]] = []
         size = 0
@@ -118,7 +128,7 @@ class Pins:
         return [page, after if after < len(keys) else None]
 
     def drop(self, cut: str) -> None:
-        """One that is not kept is fine."""
+        """Release the pins of a cut. An unknown cut is ignored."""
         self._cuts.pop(cut, None)
         if (timer := self._timers.pop(cut, None)) is not None:
             timer.cancel()
@@ -141,26 +151,27 @@ class Pins:
 
 
 async def take_cut(env: Env, ask_all: AskAll, name: str, deadline_s: float) -> tuple[str, list[list[Any]]]:
-    """The cut's name, and [node that keeps it, index] of each shard. ``name``: used for no other cut.
+    """Take a consistent cut across all shards. Return its name, and [node that keeps it, log index] for each shard.
 
-    Raises ``Unavailable`` (definite) when it does not succeed in time.
+    ``name`` is the prefix of the cut's name and must be unique. Raises ``Unavailable`` (definite) if no attempt
+    succeeds in time.
     """
     loop = asyncio.get_running_loop()
     pause_s, why = PAUSE_S[0], "there was no time"
     for attempt in range(ATTEMPTS_MAX):
         if loop.time() >= deadline_s:
             break
-        cut, where = f"{name}.{attempt}", None
+        cut, holders = f"{name}.{attempt}", None
         until_s = min(deadline_s, loop.time() + HOLD_S)
         try:
-            where = await _collect_twice(ask_all, cut, until_s)
+            holders = await _collect_twice(ask_all, cut, until_s)
             why = "transactions that had begun before were not decided in time"
         except GoStoreError as error:
             why = error.message
         finally:
-            await _release(env, ask_all, cut, where is not None, loop.time() + HOLD_S)
-        if where is not None:
-            return cut, where
+            await _release(env, ask_all, cut, holders is not None, loop.time() + HOLD_S)
+        if holders is not None:
+            return cut, holders
         await asyncio.sleep(pause_s * env.rng.uniform(0.5, 1.0))
         pause_s = min(2 * pause_s, PAUSE_S[1])
     raise Unavailable(f"no consistent cut through all shards could be taken: {why}: try again")
@@ -169,9 +180,9 @@ async def take_cut(env: Env, ask_all: AskAll, name: str, deadline_s: float) -> t
 async def _collect_twice(ask_all: AskAll, cut: str, until_s: float) -> list[list[Any]] | None:
     await ask_all("hold", [cut], until_s)
     for _ in range(ROUNDS_MAX):
-        where = await ask_all("pin", [cut], until_s)
+        holders = await ask_all("pin", [cut], until_s)
         if all(await ask_all("confirm", [cut], until_s)):
-            return where
+            return holders
     return None
 
 
@@ -179,4 +190,4 @@ async def _release(env: Env, ask_all: AskAll, cut: str, keep: bool, until_s: flo
     try:
         await ask_all("release", [cut, keep], until_s)
     except GoStoreError as error:
-        env.log.info("the gates of the cut %s open by themselves: %s", cut, error.message)
+        env.log.info("could not release the cut %s; the shards will resume after a timeout: %s", cut, error.message)

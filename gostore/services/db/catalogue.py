@@ -1,7 +1,7 @@
-"""The catalogue of containers: creating, staging and dropping them, and resolving their names.
+"""The catalogue of containers: creates, stages and drops them, and resolves their names.
 
-The catalogue is itself a container, :data:`SYSTEM`. Each record maps a name to a *physical* name, which is never used
-again. Nodes cache these records without invalidation; a shard refuses requests for a dropped container, and the node
+The catalogue is itself a container, :data:`SYSTEM`. Each record maps a name to a *physical* name, which is never
+reused. Nodes cache these records without invalidation. A shard rejects requests for a dropped container, and the node
 then looks the name up again (see :mod:`gostore.services.db.drops`).
 """
 
@@ -39,22 +39,25 @@ SYSTEM: Final = ".containers"
 """The container that holds the catalogue. Names that begin with a dot belong to the system."""
 
 CONTAINERS_MAX: Final = 1024
-"""Containers in a cluster, and as many again while they are restored. Every node may cache so many."""
+"""The maximum containers in a cluster, and in a node's cache. As many again may be staged during a restore."""
 
 ATTEMPTS_MAX: Final = 8
-"""For a change to the catalogue while others change the same container."""
+"""The maximum attempts at a change to the catalogue that conflicts with concurrent changes to the same container."""
 
 ABANDONED_S: Final = 10.0
-"""A drop that was begun so long ago is completed by the node that serves its record. Larger: fewer are driven twice;
-smaller: nodes that remember the container use it for less time."""
+"""Seconds after which an unfinished drop counts as abandoned, and the node that serves its record completes it.
+
+With a larger value, fewer drops are executed twice. With a smaller one, nodes that have cached the container stop using
+it sooner.
+"""
 
 NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
-"""Valid names of containers."""
+"""The pattern that a container's name must match."""
 
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """``physical``: its name inside the shards, which no other container ever had or will have."""
+    """The catalogue record of a container. ``physical`` is its name inside the shards, which is never reused."""
 
     name: str
     physical: str
@@ -87,7 +90,11 @@ def _unknown(name: str) -> NotFound:
 
 
 class Catalogue:
-    """``store`` holds the catalogue. ``client``: a name that no other run of any node has."""
+    """Creates, drops and looks up containers, and caches their records on this node.
+
+    ``store`` is the key-value store that holds the catalogue. ``client`` is a name that is unique to this run of this
+    node.
+    """
 
     def __init__(self, env: Env, store: KeyValue, router: Router, config: DbConfig, client: str) -> None:
         self._env = env
@@ -98,35 +105,35 @@ class Catalogue:
         self._sequence = 0
         self._cache: dict[str, Container] = {}
 
-    # changing it
+    # Changing the catalogue
 
     async def create(
         self, name: str, *, separator: str | None = None, replication: str | None = None, shown: str | None = None
     ) -> None:
-        """See ``KeyValue``. ``shown``: the name used in errors and events; by default, ``name``."""
+        """Create a container; see ``KeyValue``. ``shown`` is its name in errors and events, by default ``name``."""
         check_name(name)
         if separator is not None:
             check_text("separator", separator, 16)
-        here = self._config.replication
-        if replication not in (None, here):
+        cluster_mode = self._config.replication
+        if replication not in (None, cluster_mode):
             raise NotSupported(
-                f"replication = {replication!r}: all shards of this cluster use {here!r}; the setting "
+                f"replication = {replication!r}: all shards of this cluster use {cluster_mode!r}; the setting "
                 "db.replication chooses it for the whole cluster"
             )
         self._sequence += 1
-        wanted = Container(name, f"{shown or name}@{self._client}.{self._sequence}", separator, here)
+        wanted = Container(name, f"{shown or name}@{self._client}.{self._sequence}", separator, cluster_mode)
         for _ in range(ATTEMPTS_MAX):
-            found = await self._lookup(name)
-            if found is not None:
-                if found.dropping:
+            existing = await self._lookup(name)
+            if existing is not None:
+                if existing.dropping:
                     raise AlreadyExists(f"the container {name!r} is being dropped: drop it again to complete this")
-                if found.options != wanted.options:
-                    raise AlreadyExists(f"the container {name!r} exists with other options: {found.options}")
+                if existing.options != wanted.options:
+                    raise AlreadyExists(f"the container {name!r} exists with other options: {existing.options}")
                 return
-            there = [container.physical for container in await self._all()]
-            # A staged one counts under the name that it will have, perhaps in the place of another.
-            names = {display_name(physical) for physical in (*there, wanted.physical)}
-            if len(names) > CONTAINERS_MAX or len(there) >= 2 * CONTAINERS_MAX:
+            physical_names = [container.physical for container in await self._all()]
+            # A staged container counts under its future name, where it may replace an existing one.
+            names = {display_name(physical) for physical in (*physical_names, wanted.physical)}
+            if len(names) > CONTAINERS_MAX or len(physical_names) >= 2 * CONTAINERS_MAX:
                 raise TooLarge(f"there are {CONTAINERS_MAX} containers already: drop one that is not needed")
             try:
                 await self._store.commit([PointRead(SYSTEM, name, 0)], [Write("set", SYSTEM, name, wanted.to_value())])
@@ -146,9 +153,10 @@ class Catalogue:
         await self._drop_found(name, stored)
 
     async def complete_drops(self, begun: Callable[[], dict[str, int]]) -> None:
-        """Complete drops that were given up midway, for ever.
+        """Run forever, periodically completing container drops that were abandoned midway.
 
-        ``begun``: container -> version of its record, of those that are marked and whose records this node serves.
+        ``begun`` returns the names and record versions of the containers that are marked as being dropped and whose
+        records this node serves.
         """
         before: dict[str, int] = {}
         while True:
@@ -160,7 +168,7 @@ class Catalogue:
             before = now
 
     async def _complete(self, name: str) -> None:
-        """Drop what is marked for it; another node may have done so."""
+        """Finish dropping a container if it is still marked as being dropped. Another node may have done so."""
         stored = await self._store.get(SYSTEM, name)
         if stored.found and stored.value["dropping"]:
             await self._drop_found(name, stored)
@@ -168,45 +176,48 @@ class Catalogue:
     async def _drop_found(self, name: str, stored: Versioned) -> None:
         physical = Container.from_value(name, stored.value).physical
         for _ in range(ATTEMPTS_MAX):
-            found = Container.from_value(name, stored.value) if stored.found else None
-            if found is None or found.physical != physical:
+            container = Container.from_value(name, stored.value) if stored.found else None
+            if container is None or container.physical != physical:
                 return  # another node has done it
             try:
-                await self._drop(name, found, stored.version)
+                await self._drop(name, container, stored.version)
                 return
             except Conflict:
                 stored = await self._store.get(SYSTEM, name)
         raise Conflict(f"the container {name!r} is being changed by others: try again", definite=False)
 
-    async def _drop(self, name: str, found: Container, version: int) -> None:
-        """``version``: of the record. Raises ``Conflict`` when that has changed; other errors are indefinite."""
-        if not found.dropping:
-            marked = Write("set", SYSTEM, name, replace(found, dropping=True).to_value())
+    async def _drop(self, name: str, container: Container, version: int) -> None:
+        """Mark a container as being dropped, remove it from all shards, and delete its catalogue record.
+
+        Raises ``Conflict`` if the record no longer has this ``version``. Errors after the marking are indefinite.
+        """
+        if not container.dropping:
+            marked = Write("set", SYSTEM, name, replace(container, dropping=True).to_value())
             version = (await self._store.commit([PointRead(SYSTEM, name, version)], [marked])).version
         try:
             deadline_s = self._router.deadline(None)
             await self._router.each(
-                range(self._config.shards), lambda shard: drop_in(self._router, shard, found.physical, deadline_s)
+                range(self._config.shards), lambda shard: drop_in(self._router, shard, container.physical, deadline_s)
             )
             self._cache.pop(name, None)
             await self._store.commit([PointRead(SYSTEM, name, version)], [Write("delete", SYSTEM, name)])
         except GoStoreError as error:
-            error.definite = False  # something of it is gone already
+            error.definite = False  # Part of the container is already gone.
             raise
 
     async def stage(self, staged: str, name: str, separator: str | None) -> None:
-        """Create a container to be filled before :meth:`publish_staged` gives it its name.
+        """Create a container under a temporary name, to be filled before :meth:`publish_staged` renames it to ``name``.
 
-        ``staged`` must never have been used: nodes cache what a name refers to until it is dropped.
+        ``staged`` must never have been used, because nodes cache a name's meaning until its container is dropped.
         """
         await self.create(staged, separator=separator, shown=name)
 
     async def publish_staged(self, names: Mapping[str, str], *, replace: bool) -> None:
-        """Give staged containers (staged name -> name) their names, in one transaction.
+        """Rename staged containers (``names`` maps staged names to final names) in one transaction.
 
-        If a name is taken, its old container is dropped afterwards with ``replace``; otherwise ``AlreadyExists`` is
-        raised. Raises ``NotFound`` for a container that is not (or no longer) staged. If it fails
-        midway, call it again.
+        If a final name is taken, the old container is dropped afterwards with ``replace``; otherwise ``AlreadyExists``
+        is raised. Raises ``NotFound`` for a container that is not, or no longer, staged. If it fails midway, call it
+        again.
         """
         reads: list[PointRead] = []
         writes: list[Write] = []
@@ -217,7 +228,7 @@ class Catalogue:
             if old.found and old.value.get("staged") == staged and (not new.found or new.value["dropping"]):
                 if new.found:
                     replaced.append(staged)
-                continue  # an earlier call has done it, and its answer was lost
+                continue  # An earlier call did this, and its reply was lost.
             if not new.found or new.value["dropping"]:
                 raise NotFound(f"the container {staged!r} is not staged: start the restore again")
             if old.found and not replace:
@@ -225,91 +236,92 @@ class Catalogue:
             reads += PointRead(SYSTEM, staged, new.version), PointRead(SYSTEM, name, old.version)
             writes.append(Write("set", SYSTEM, name, {**new.value, "staged": staged}))
             if old.found:
-                # Under the staged name: after an interruption, the next call finds there what is to be dropped.
+                # Move the old record to the staged name, so that a retry after an interruption can drop it.
                 writes.append(Write("set", SYSTEM, staged, {**old.value, "dropping": True}))
                 replaced.append(staged)
             else:
                 writes.append(Write("delete", SYSTEM, staged))
         await self._store.commit(reads, writes)
         self.forget([*names, *names.values()])
-        # Until it is dropped, nodes that remember the old container read and write there: the client may be gone,
-        # or have no time left.
+        # Drop in a separate task, which outlives the client and its deadline. Until the drop, nodes that have cached
+        # the old container still read and write it.
         task = self._env.tasks.start(self._drop_replaced(replaced), name="db-drop")
         if (error := await asyncio.shield(task)) is not None:
             raise error
 
     async def _drop_replaced(self, names: Iterable[str]) -> GoStoreError | None:
-        current_call.set(None)  # nor has this its deadline
+        current_call.set(None)  # Do not inherit the client's deadline.
         try:
             await self._router.each(names, self._complete)
         except GoStoreError as error:
-            error.definite = False  # the containers have their names already
+            error.definite = False  # The containers have already been renamed.
             return error
         return None
 
-    # resolving names
+    # Resolving names
 
     async def options(self) -> dict[str, dict[str, Any]]:
-        """Name -> options of all containers, sorted by name."""
+        """Return the options of all containers, by name and in name order."""
         return {container.name: container.options for container in await self._all()}
 
     async def _all(self) -> list[Container]:
-        found: list[Container] = []
+        containers: list[Container] = []
         start: str | None = ""
         while start is not None:
             page = await self._store.scan(SYSTEM, start=start)
-            found += (Container.from_value(entry.key, entry.value) for entry in page.entries)
+            containers += (Container.from_value(entry.key, entry.value) for entry in page.entries)
             start = page.next_start
-        return found
+        return containers
 
     def known(self, name: str) -> Container | None:
-        """What this node has cached for a name."""
+        """Return the container record that this node has cached for a name, or None."""
         return _SYSTEM if name == SYSTEM else self._cache.get(name)
 
     def remember(self, name: str, record: Versioned) -> None:
-        """Use what some replica has of the catalogue, until a shard refuses it."""
-        if record.found and not (found := Container.from_value(name, record.value)).dropping:
-            self._keep(found)
+        """Cache a possibly stale catalogue record. It is used until a shard reports the container as dropped."""
+        if record.found and not (container := Container.from_value(name, record.value)).dropping:
+            self._keep(container)
 
-    def _keep(self, found: Container) -> None:
+    def _keep(self, container: Container) -> None:
         if len(self._cache) >= CONTAINERS_MAX:
             self._cache.clear()
-        self._cache[found.name] = found
+        self._cache[container.name] = container
 
     def forget(self, names: Iterable[str]) -> None:
-        """Look these names up again when they are next used."""
+        """Evict these names from the cache, so that they are looked up again on their next use."""
         for name in names:
             self._cache.pop(name, None)
 
     async def run_with(
         self, names: Iterable[str], run: Callable[[dict[str, Container]], Awaitable[T]], *, reading: bool = False
     ) -> T:
-        """Run with the containers of these names; repeat it when a shard reports one as dropped.
+        """Resolve container names and call ``run`` with the records. Retry if a shard reports one as dropped.
 
-        Either the cached record is out of date, or the shard no longer remembers enough drops to tell a dropped
-        container from one it has never seen. ``reading``: it has no effect, and every failure is definite.
+        That happens if the cached record is stale, or if the shard no longer remembers enough drops to tell a dropped
+        container from one that it has never seen. ``reading`` means that ``run`` has no side effects, so every failure
+        is definite.
         """
         distinct = tuple(dict.fromkeys(names))
-        found = {name: known for name in distinct if (known := self.known(name)) is not None}
-        if len(found) < len(distinct):
-            found = {name: await self._resolve(name) for name in distinct}
+        containers = {name: known for name in distinct if (known := self.known(name)) is not None}
+        if len(containers) < len(distinct):
+            containers = {name: await self._resolve(name) for name in distinct}
         for again in (False, True):
             try:
-                return await run(found)
+                return await run(containers)
             except NotFound as error:
                 if "dropped" not in error.details:
                     raise
-            before = found
+            before = containers
             try:
                 if not again:
-                    found = {name: await self._resolve_anew(name) for name in distinct}
-                if found == before:
-                    # Not later: a transaction that several shards refused is not run again under its request id.
-                    found = {name: await self._admitted(name) for name in distinct}
+                    containers = {name: await self._resolve_anew(name) for name in distinct}
+                if containers == before:
+                    # Admit now, as a transaction that several shards rejected is not rerun under its request id.
+                    containers = {name: await self._admitted(name) for name in distinct}
             except RETRIED as error:
-                # What was refused may be on its way a second time, and find the container admitted by then.
+                # A duplicate of the rejected request may be in flight, and find the container admitted by then.
                 raise Unavailable(error.message, definite=reading) from None
-        return await run(found)
+        return await run(containers)
 
     async def _lookup(self, name: str) -> Container | None:
         try:
@@ -322,11 +334,11 @@ class Catalogue:
     async def _resolve(self, name: str) -> Container:
         known = self.known(name)
         if known is None:
-            found = await self._lookup(name) if NAME.fullmatch(name) else None
-            if found is None or found.dropping:
+            container = await self._lookup(name) if NAME.fullmatch(name) else None
+            if container is None or container.dropping:
                 raise _unknown(name)
-            self._keep(found)
-            known = found
+            self._keep(container)
+            known = container
         return known
 
     async def _resolve_anew(self, name: str) -> Container:
@@ -334,24 +346,27 @@ class Catalogue:
         return await self._resolve(name)
 
     async def _admitted(self, name: str) -> Container:
-        """The container, admitted in all shards."""
+        """Admit a container in all shards, retrying after concurrent drops, and return its record."""
         if name == SYSTEM:
             return _SYSTEM
         for _ in range(ATTEMPTS_MAX):
             try:
                 return await self._admit(name)
             except Conflict:
-                continue  # something was dropped meanwhile, perhaps this
+                continue  # A container, perhaps this one, was dropped meanwhile.
         raise Unavailable(f"the container {name!r} cannot be admitted while others are being dropped: try again")
 
     async def _admit(self, name: str) -> Container:
-        """See :mod:`gostore.services.db.drops`, also for the order of the steps. Raises ``Conflict``."""
+        """Make one attempt to admit a container in all shards. Raises ``Conflict`` after a concurrent drop.
+
+        :mod:`gostore.services.db.drops` explains admission and the order of these steps.
+        """
         shards, deadline_s = range(self._config.shards), self._router.deadline(None)
         drops = await self._router.each(shards, lambda shard: drops_in(self._router, shard, deadline_s))
-        found = await self._lookup(name)  # and not what was looked up before
-        if found is None or found.dropping:
+        container = await self._lookup(name)  # An earlier lookup must not be reused here.
+        if container is None or container.dropping:
             raise _unknown(name)
         await self._router.each(
-            shards, lambda shard: admit_in(self._router, shard, found.physical, drops[shard], deadline_s)
+            shards, lambda shard: admit_in(self._router, shard, container.physical, drops[shard], deadline_s)
         )
-        return found
+        return container

@@ -1,23 +1,23 @@
-"""Transactions across shards, at the leader of the shard that coordinates them, and at those that take part.
+"""Two-phase commit for cross-shard transactions, at the leaders of the coordinating and the participating shards.
 
-The driver of a transaction logs ``begin`` in its own shard (which validates and locks there), lets the other shards
-log ``prepare`` at the same time, logs the decision, and tells it to the others. The caller is answered as soon as the
-decision is committed and executed, or its time is over.
+The *driver* is the task that runs one transaction. It logs ``begin`` in its own shard, which validates and locks there.
+It then has the other shards log ``prepare`` concurrently, logs the decision, and sends it to them. The caller gets its
+reply as soon as the decision is committed and executed, or at its deadline.
 
-Presumed abort (Mohan, Lindsay and Obermarck, "Transaction management in the R* distributed database management
-system", TODS 1986). A decision to commit is told until each shard has executed it, and only then forgotten. One to
-abort is told once, and forgotten without waiting: a participant that missed it asks, and a transaction that its
-coordinator does not know was aborted. Otherwise a shard that lacks its majority, which is why transactions are
-aborted, would let them pile up at all who coordinate some with it.
+The protocol uses presumed abort (Mohan, Lindsay and Obermarck, "Transaction management in the R* distributed database
+management system", TODS 1986). A commit decision is resent until every shard has executed it, and is forgotten only
+then. An abort decision is sent once and forgotten immediately. A participant that missed it asks the coordinator, and a
+transaction that its coordinator does not know was aborted. Without this rule, a shard that has lost its quorum, and so
+causes aborts, would make aborted transactions pile up at every coordinator that involves it.
 
-What happens when a leader dies in between:
+If a leader fails during the protocol:
 
-* the coordinator's, before the decision: its successor finds a pending transaction without a driver, and logs the
-  decision to abort. A driver that was only slow finds this decision in the log and obeys;
-* the coordinator's, after the decision: its successor goes on telling it;
-* a participant's: the locks are part of its state, so its successor has them. A shard whose transaction stays prepared
-  for :data:`IN_DOUBT_S` asks the coordinator. The answer is an entry of the coordinator's log, never the memory of
-  a node that may have been deposed.
+* the coordinator's leader, before the decision: its successor finds a pending transaction without a driver and logs an
+  abort. A driver that was only slow finds this decision in the log and follows it;
+* the coordinator's leader, after the decision: its successor continues to send the decision;
+* a participant's leader: the locks are part of the replicated state, so its successor has them. A shard whose
+  transaction stays prepared for :data:`IN_DOUBT_S` asks the coordinator. The reply comes from an entry in the
+  coordinator's log, never from the memory of a node that may have been deposed.
 """
 
 from __future__ import annotations
@@ -40,40 +40,43 @@ if TYPE_CHECKING:
 
 PREPARE_TIMEOUT_S: Final = 3.0
 PREPARE_ELECTIONS: Final = 2.0
-"""A transaction that is not prepared everywhere in this time, and in so many election time-outs, is aborted: on a busy
-machine these are longer. The client may have less time and repeat the
-request, which succeeds because the first attempt goes on."""
+"""The timeout of the prepare phase, as a number of election timeouts, which are longer on a busy machine.
+
+A transaction is aborted if it is not prepared on all shards within this time or :data:`PREPARE_TIMEOUT_S`, whichever is
+longer. A client with a shorter deadline can retry successfully, because the first attempt continues.
+"""
 
 DECIDE_TIMEOUT_S: Final = 5.0
-"""For one attempt to log or tell a decision."""
+"""The timeout in seconds of one attempt to log a decision or to send it to a participant."""
 
 IN_DOUBT_S: Final = 1.0
-"""A participant asks so long after it prepared, and then again and again. Must leave the driver time to decide."""
+"""The interval in seconds at which a prepared participant asks for the decision. The driver needs time to decide."""
 
 DOUBTS_ASKED_MAX: Final = 128
-"""Questions to one coordinator at a time; the others wait for the next round."""
+"""The maximum concurrent queries about in-doubt transactions to one coordinator. Others wait for the next round."""
 
 PAUSE_S: Final = (0.05, 1.0)
-"""Between attempts to tell or to forget a decision: from, doubling, to."""
+"""The initial and maximum pause in seconds between attempts to send or forget a decision (exponential backoff)."""
 
 COORDINATED_MAX: Final = 1024
-"""Transactions that one shard coordinates and has not forgotten; more are refused as unavailable."""
+"""The maximum unfinished transactions that one shard coordinates. Further ones fail as unavailable."""
 
 TELLERS_MAX: Final = 32
-"""Tasks that tell one shard what was decided; a shard that does not answer has one."""
+"""The maximum tasks that send decisions to one participant shard. An unresponsive shard gets only one."""
 
 LATE_MAX: Final = 1024
-"""Requests of which one shard remembers that they were aborted for want of time, and not by a conflict."""
+"""The maximum requests that a shard remembers as aborted by a timeout rather than by a conflict."""
 
 FORGOTTEN_MAX: Final = 64
-"""Decisions forgotten at a time; the others wait for the next round."""
+"""The maximum finished transactions that are forgotten in one batch. Others wait for the next round."""
 
 
 @dataclass(slots=True)
 class Telling:
-    """A committed transaction while other shards are told.
+    """The progress of sending a commit decision to the participants, which is the second phase of two-phase commit.
 
-    ``left``: those that have not confirmed. ``ended``: no caller needs to wait for more versions.
+    ``left`` holds the shards that have not acknowledged it, and ``versions`` the versions that the others wrote.
+    ``ended`` is set when callers need not wait for more versions.
     """
 
     left: set[int]
@@ -82,7 +85,7 @@ class Telling:
 
 
 class Coordinator:
-    """The part of a shard that communicates with other shards."""
+    """The two-phase commit logic of one shard replica: coordinates transactions and resolves those in doubt."""
 
     def __init__(
         self, env: Env, shard: Shard, shards: Shards, election_timeout_s: Callable[[], float] = lambda: 0.0
@@ -91,11 +94,11 @@ class Coordinator:
         self._env = env
         self._shard = shard
         self._shards = shards
-        self._beginning = 0  # whose ``begin`` may not be applied yet
+        self._beginning = 0  # The number of transactions whose ``begin`` may not be applied yet.
         self._driven: dict[str, None] = {}
         self._telling: dict[str, Telling] = {}
         self._untold: defaultdict[int, dict[str, bool]] = defaultdict(dict)
-        """Decisions to send: shard -> transaction -> whether it was committed."""
+        """The decisions that remain to be sent, as shard -> transaction -> whether it was committed."""
         self._tellers: Counter[int] = Counter()
         self._silent: set[int] = set()  # shards that did not answer the latest decision
         self._ended: dict[str, None] = {}  # transactions to forget
@@ -105,16 +108,16 @@ class Coordinator:
         self._late: dict[tuple[Any, Any], None] = {}
         self._resolving: dict[str, int] = {}  # transaction in doubt -> shard of its coordinator
 
-    # driving a transaction
+    # Driving a transaction
 
     async def coordinate(self, request: Any, parts: list[Any], deadline_s: float) -> list[Any]:
-        """Commit ``parts``, a list of [shard, reads, writes]. The first one is for this shard.
+        """Commit a cross-shard transaction. ``parts`` is a list of [shard, reads, writes], starting with this shard.
 
-        Returns the outcome and [[shard, version], ...], without the shards that have not executed the decision in time.
+        Returns the outcome and [[shard, version], ...], which omits shards that did not execute the decision in time.
         """
-        self._check_room(request)
+        self._check_capacity(request)
         self._beginning += 1
-        # A task of the node, so that it continues after the caller's deadline.
+        # Run it as a task of the node, so that it continues after the caller's deadline.
         task = self._env.tasks.start(
             self._drive(request, parts, deadline_s), name=f"db-transaction-{self._shard.number}"
         )
@@ -127,17 +130,17 @@ class Coordinator:
             raise result
         return result
 
-    def _check_room(self, request: Any) -> None:
-        """Raises ``Unavailable`` if too many transactions have not ended.
+    def _check_capacity(self, request: Any) -> None:
+        """Apply backpressure: raise ``Unavailable`` if this shard coordinates too many unfinished transactions.
 
-        This is decided here and not where ``begin`` is applied: replicas of another release, or one that replays an old
-        log, would apply the same entry differently. The bound holds all the same, because only a driver decides to
-        commit.
+        The check is made here and not when ``begin`` is applied, because a replica of another release, or one that
+        replays an old log, would apply the same entry differently. The bound still holds, because only a driver decides
+        to commit.
         """
         if self._beginning + len(self._shard.machine.coordinated) < COORDINATED_MAX or not self._serves():
             return
         if request is not None and self._shard.machine.outcome_of(request[0], request[1]) is not None:
-            return  # it begins nothing, and needs its outcome
+            return  # A duplicate request begins nothing, and needs its outcome.
         raise Unavailable(
             f"shard {self._shard.number} coordinates {COORDINATED_MAX} transactions that have not ended on all shards: "
             "try again later; if this does not help, restart the nodes of shards without a majority"
@@ -155,8 +158,8 @@ class Coordinator:
         generation = self._shard.replication.status().generation
         command = ["begin", request, reads, writes, shards, generation]
         try:
-            # Tell its driver that the transaction has begun. Otherwise it would be aborted.
-            outcome = await self._shard.propose(command, max(deadline_s, self._patience_until_s()))
+            # Wait past the caller's deadline: a transaction that begins without its driver would be aborted.
+            outcome = await self._shard.propose(command, max(deadline_s, self._prepare_deadline_s()))
         finally:
             self._beginning -= 1
         if outcome[0] == "pending":
@@ -174,21 +177,21 @@ class Coordinator:
             decided = await self._shard.propose(decide, self._now() + DECIDE_TIMEOUT_S)
         finally:
             del self._driven[transaction]
-            telling = self._finish(transaction)
+            notification = self._finish(transaction)
         if not decided[1]:
             return [refused or ["conflict", "", "", "was aborted when its coordinator changed", False], []]
         versions = [[self._shard.number, decided[2]]]
-        if telling is not None:
+        if notification is not None:
             try:
                 async with asyncio.timeout_at(deadline_s):
-                    await telling.ended.wait()
+                    await notification.ended.wait()
             except TimeoutError:
                 pass
-            versions += map(list, telling.versions.items())
+            versions += map(list, notification.versions.items())
         return [["ok", decided[2]], versions]
 
     def _reason(self, request: Any, outcome: Outcome) -> Outcome:
-        """The log records every abort as a conflict. If a time-out was the reason, return an outcome that says so."""
+        """Return the outcome, with the true reason if a timeout caused the abort. The log records only a conflict."""
         if outcome[0] != "conflict" or request is None or (request[0], request[1]) not in self._late:
             return outcome
         return ["conflict", "", "", "was not prepared by all shards in time, and had no effect", False]
@@ -198,12 +201,12 @@ class Coordinator:
             del self._late[next(iter(self._late))]
         self._late[request[0], request[1]] = None
 
-    def _patience_until_s(self) -> float:
+    def _prepare_deadline_s(self) -> float:
         return self._now() + max(PREPARE_TIMEOUT_S, PREPARE_ELECTIONS * self._election_timeout_s())
 
     async def _prepare_all(self, transaction: str, others: list[Any]) -> Outcome | None:
-        """Ask all shards at the same time. Returns the first refusal, or None."""
-        until_s = self._patience_until_s()
+        """Send ``prepare`` to all participants concurrently. Return the first "no" vote, or None if all voted yes."""
+        until_s = self._prepare_deadline_s()
         votes = await together(
             self._env,
             f"db-prepare-{self._shard.number}",
@@ -217,13 +220,13 @@ class Coordinator:
             args = [transaction, self._shard.number, reads, writes]
             vote: Outcome = await self._shards.call(shard, "prepare", args, deadline_s)
         except GoStoreError as error:
-            # The decision will be to abort, whether it is prepared there or not. What is too large remains too large.
+            # The decision will be to abort, whether or not that shard has prepared. Keep TooLarge: a retry cannot help.
             code = error.code if isinstance(error, TooLarge) else Unavailable.code
             return ["error", code, f"shard {shard} did not prepare: {error.message}"]
         return vote
 
     async def _await_outcome(self, request: Any, transaction: str, deadline_s: float) -> Outcome:
-        """The request is already in the log, and has a driver: wait for its outcome."""
+        """Wait for the outcome of a duplicate request, whose transaction is already in the log and has a driver."""
         client, sequence, *_ = request
         while (outcome := self._shard.machine.outcome_of(client, sequence)) is not None and outcome[0] == "pending":
             decided = self._decided.setdefault(transaction, asyncio.Event())
@@ -234,26 +237,26 @@ class Coordinator:
                 raise Timeout("the transaction is not decided yet: repeat it with its request id") from None
         return outcome or ["forgotten"]
 
-    # deciding
+    # Deciding
 
     def notice(self, what: str, transaction: Any, outcome: Outcome) -> None:
-        """An entry of two-phase commit was applied to this shard."""
+        """React to a two-phase commit entry of the kind ``what`` that this shard has just applied."""
         if what == "decide":
             event = self._decided.pop(transaction, None)
             if event is not None:
                 event.set()
             if transaction not in self._driven and self._serves():
-                self._finish(transaction)  # its driver no longer waits, and no other request may come
+                self._finish(transaction)  # Its driver has stopped waiting, and no other request may come.
         elif outcome[0] in ("ok", "begun"):
             self._watch_doubts()
 
     def serving(self) -> None:
-        """This node has become the leader: end the transactions of its predecessor, or its own from an earlier term."""
+        """Finish the transactions left by a predecessor or an earlier term, after this node became the leader."""
         coordinated = self._shard.machine.coordinated
         for transaction in [name for name in self._telling if name not in coordinated]:
             self._telling.pop(transaction).ended.set()
-        for transaction, telling in self._telling.items():
-            self._tell_soon(transaction, telling.left, commit=True)
+        for transaction, notification in self._telling.items():
+            self._tell_soon(transaction, notification.left, commit=True)
         self._start_forgetting()
         for transaction, entry in coordinated.items():
             if entry.committed is not None:
@@ -269,12 +272,12 @@ class Coordinator:
             await self._decide_undriven(transaction, self._now() + DECIDE_TIMEOUT_S)
         except GoStoreError as error:
             self._env.log.info("%s is still pending: %s", transaction, error.message)
-            return  # the next leader begins again; until then, a participant in doubt may ask
+            return  # The next leader retries. Until then, a participant in doubt may ask.
         if self._serves():
             self._finish(transaction)
 
     async def _decide_undriven(self, transaction: str, deadline_s: float) -> Outcome:
-        """Abort the transaction unless it is decided. Returns the decision that is in force."""
+        """Abort the transaction unless it is already decided, and return the decision that is in force."""
         entry = self._shard.machine.coordinated.get(transaction)
         pending = entry is not None and entry.committed is None
         outcome = await self._shard.propose(["decide", transaction, False], deadline_s)
@@ -290,25 +293,25 @@ class Coordinator:
             outcome="commit" if committed else "abort",
         )
 
-    # sending and forgetting decisions
+    # Sending and forgetting decisions
 
     def _serves(self) -> bool:
         return self._shard.replication.role == "primary"
 
     def _finish(self, transaction: str) -> Telling | None:
-        """Send a decision and forget the transaction: an abort at once, a commit when every shard has executed it."""
+        """Send a decision, then forget the transaction: an abort at once, a commit when all shards have executed it."""
         entry = self._shard.machine.coordinated.get(transaction)
         if entry is None or entry.committed is None or transaction in self._ended:
             return None
-        telling = self._telling.get(transaction)
-        if telling is not None:
-            return telling
+        notification = self._telling.get(transaction)
+        if notification is not None:
+            return notification
         if entry.committed and entry.shards:
-            telling = self._telling[transaction] = Telling(set(entry.shards))
+            notification = self._telling[transaction] = Telling(set(entry.shards))
         else:
             self._forget(transaction)
         self._tell_soon(transaction, entry.shards, commit=entry.committed)
-        return telling
+        return notification
 
     def _tell_soon(self, transaction: str, shards: Iterable[int], *, commit: bool) -> None:
         for shard in shards:
@@ -322,7 +325,7 @@ class Coordinator:
             self._env.tasks.start(self._tell_shard(shard), name=f"db-decide-{self._shard.number}")
 
     async def _tell_shard(self, shard: int) -> None:
-        """Send decisions to one shard, one after the other, while this node leads."""
+        """Send the queued decisions to one shard, one at a time, while this node leads."""
         untold = self._untold[shard]
         pause_s = PAUSE_S[0]
         try:
@@ -337,42 +340,44 @@ class Coordinator:
                         self._start_tellers(shard, len(untold))
                     continue
                 self._silent.add(shard)
-                telling = self._telling.get(transaction)
-                if telling is not None and shard in telling.left:
+                notification = self._telling.get(transaction)
+                if notification is not None and shard in notification.left:
                     untold[transaction] = True
-                # It would not receive the waiting aborts either, and will ask for them.
+                # The shard would not receive the queued aborts either. It will ask for them later.
                 for name in [name for name, commit in untold.items() if not commit]:
                     del untold[name]
                 if not untold or self._tellers[shard] > 1:
-                    return  # one decision is sufficient to find out when it answers again
+                    return  # One task is enough to detect when the shard responds again.
                 await self._pause(pause_s)
                 pause_s = min(2 * pause_s, PAUSE_S[1])
-            for name in untold:  # some remain if this node no longer leads: the next leader begins again
+            for name in untold:  # Some remain if this node lost the leadership. The next leader resends them.
                 if name in self._telling:
                     self._telling[name].ended.set()
         finally:
-            # Here and not after the end of the task: the count must not include the task after it has checked the role.
+            # Decrement here, not in a done-callback: a task that has left its loop must no longer be counted.
             self._tellers[shard] -= 1
 
     async def _tell(self, shard: int, transaction: str, commit: bool) -> int | None:
-        """The version that the shard has written (0: it had executed the decision before); None without an answer."""
+        """Send a decision to a shard. Return the version it wrote, 0 if it was already executed, or None on failure."""
         try:
             outcome = await self._shards.call(shard, "decide", [transaction, commit], self._now() + DECIDE_TIMEOUT_S)
             return int(outcome[2])
         except GoStoreError as error:
-            self._env.log.debug("shard %d was not told of %s: %s", shard, transaction, error.message)
+            self._env.log.debug(
+                "shard %d did not acknowledge the decision on %s: %s", shard, transaction, error.message
+            )
         return None
 
     def _told(self, transaction: str, shard: int, version: int) -> None:
-        telling = self._telling.get(transaction)
-        if telling is None or shard not in telling.left:
+        notification = self._telling.get(transaction)
+        if notification is None or shard not in notification.left:
             return
-        telling.left.discard(shard)
+        notification.left.discard(shard)
         if version:
-            telling.versions[shard] = version
-        if not telling.left:
+            notification.versions[shard] = version
+        if not notification.left:
             del self._telling[transaction]
-            telling.ended.set()
+            notification.ended.set()
             self._forget(transaction)  # in the background
 
     def _forget(self, transaction: str) -> None:
@@ -385,18 +390,18 @@ class Coordinator:
             self._env.tasks.start(self._forget_all(), name=f"db-forget-{self._shard.number}")
 
     async def _forget_all(self) -> None:
-        """Forget transactions that have ended, while this node leads.
+        """Log ``forget`` for the finished transactions, in batches, while this node leads.
 
-        There is one task, even if the log accepts nothing.
+        Only one such task runs, even if the log accepts no entries.
         """
         pause_s = PAUSE_S[0]
         try:
             while self._ended and self._serves():
-                some = list(islice(self._ended, FORGOTTEN_MAX))
+                batch = list(islice(self._ended, FORGOTTEN_MAX))
                 forgotten = await together(
-                    self._env, f"db-forget-{self._shard.number}", (self._forget_one(name) for name in some)
+                    self._env, f"db-forget-{self._shard.number}", (self._forget_one(name) for name in batch)
                 )
-                for name, done in zip(some, forgotten, strict=True):
+                for name, done in zip(batch, forgotten, strict=True):
                     if done:
                         del self._ended[name]
                 if all(forgotten):
@@ -405,11 +410,11 @@ class Coordinator:
                     await self._pause(pause_s)
                     pause_s = min(2 * pause_s, PAUSE_S[1])
         finally:
-            self._forgetting = False  # at once, for the reason given above
+            self._forgetting = False  # Reset here, not in a done-callback, so that new work starts a new task.
 
     async def _forget_one(self, transaction: str) -> bool:
         if transaction not in self._shard.machine.coordinated:
-            return True  # an attempt that was given up, or another leader
+            return True  # An attempt that timed out, or another leader, has already logged it.
         try:
             await self._shard.propose(["forget", transaction], self._now() + DECIDE_TIMEOUT_S)
         except GoStoreError as error:
@@ -421,8 +426,9 @@ class Coordinator:
         await asyncio.sleep(pause_s * self._env.rng.uniform(0.5, 1.0))
 
     async def decision(self, transaction: str, deadline_s: float) -> list[Any]:
-        """Answer a participant in doubt: ["pending"] while there is a driver, else ["decided", commit, index], from the
-        log.
+        """Answer a participant in doubt: ["pending"] while a driver runs, else ["decided", commit, index].
+
+        The decision comes from the log. A transaction that has neither a driver nor a decision is aborted first.
         """
         if transaction in self._driven:
             return ["pending"]
@@ -430,7 +436,7 @@ class Coordinator:
         self._finish(transaction)
         return outcome
 
-    # in doubt
+    # Resolving in-doubt transactions
 
     def _watch_doubts(self) -> None:
         if not self._asking and self._shard.machine.prepared:
@@ -438,20 +444,20 @@ class Coordinator:
             self._env.tasks.start(self._resolve_doubts(), name=f"db-doubts-{self._shard.number}")
 
     def _doubts(self) -> dict[str, int]:
-        """Transactions in doubt whose driver is not at this node, with their coordinators."""
+        """Return the in-doubt transactions whose driver is not on this node, with their coordinating shards."""
         prepared = self._shard.machine.prepared
         return {name: entry.coordinator for name, entry in prepared.items() if name not in self._driven}
 
     async def _resolve_doubts(self) -> None:
-        """While this node leads the shard, ask for transactions that were in doubt in the previous round already."""
+        """Ask the coordinators about transactions that stay in doubt for a whole round, while this node leads."""
         before: dict[str, int] = {}
         try:
             while self._shard.machine.prepared and self._shard.replication.role in ("primary", "recovering"):
                 doubts = self._doubts()
                 for transaction, coordinator in doubts.items():
-                    # A round does not wait for answers: a coordinator that is down must not delay the others.
-                    asked = sum(other == coordinator for other in self._resolving.values())
-                    if transaction in before and transaction not in self._resolving and asked < DOUBTS_ASKED_MAX:
+                    # A round does not wait for replies, so that a coordinator that is down does not delay the others.
+                    in_flight = sum(other == coordinator for other in self._resolving.values())
+                    if transaction in before and transaction not in self._resolving and in_flight < DOUBTS_ASKED_MAX:
                         self._resolving[transaction] = coordinator
                         self._env.tasks.start(
                             self._end_doubt(transaction, coordinator), name=f"db-doubt-{self._shard.number}"

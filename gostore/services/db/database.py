@@ -1,4 +1,4 @@
-"""The key-value interface at a node: checks limits and sends every request to its shards."""
+"""The key-value interface of a node: checks the limits of each request and routes it to its shards."""
 
 from __future__ import annotations
 
@@ -42,26 +42,28 @@ from gostore.services.db.shard import succeed
 T = TypeVar("T")
 
 Wanted = tuple[list[Read], list[Write], RequestId]
-"""A transaction as it arrives: what it has read, what it writes, and its name."""
+"""A transaction as submitted for commit: its reads, its writes and its request id."""
 
 LINEARIZABLE: Final = "linearizable"
 CONSISTENCIES: Final = (LINEARIZABLE, "stale")
-"""Of a read. ``stale`` costs no message where this node holds a copy, and may lag behind by any time."""
+"""The consistency levels of a read. A ``stale`` read needs no message if this node has a replica, but may lag freely.
+"""
 
 
 def wrong_shards(view: View, shards: int) -> str:
-    """What is wrong with ``db.shards`` at this node; empty when it is that of its cluster, or none is born yet.
+    """Return an error message if this node's ``db.shards`` differs from the cluster's, else an empty string.
 
-    The number decides in which shard a key is. A node with another one would not find what the others have written.
+    A cluster that has not bootstrapped accepts any number. The number determines each key's shard, so a node with a
+    different one would not find what the others wrote.
     """
-    born_with = len(view.founders)
-    if born_with in (0, shards):
+    actual = len(view.founders)
+    if actual in (0, shards):
         return ""
-    return f"db.shards = {shards}: this cluster was created with {born_with}, which cannot change: set {born_with}"
+    return f"db.shards = {shards}: this cluster was created with {actual}, which cannot change: set {actual}"
 
 
 class Database:
-    """``KeyValue`` in a node's own process. ``client``: a name that no other run of any node has."""
+    """The in-process ``KeyValue`` implementation of a node. ``client`` is a name unique to this run of this node."""
 
     def __init__(self, env: Env, router: Router, config: DbConfig, client: str) -> None:
         self._env = env
@@ -85,20 +87,20 @@ class Database:
         return await self.catalogue.options()
 
     async def separator(self, container: str) -> str | None:
-        """Of the keys of a container. Raises ``NotFound``."""
+        """Return the separator of a container's keys, or None if it has none. Raises ``NotFound``."""
 
-        async def run(found: dict[str, Container]) -> str | None:
-            return found[container].separator
+        async def run(containers: dict[str, Container]) -> str | None:
+            return containers[container].separator
 
         return await self._read_with(container, run)
 
-    # reading
+    # Reading
 
     async def _read_with(self, container: str, run: Callable[[dict[str, Container]], Awaitable[T]]) -> T:
         try:
             return await self.catalogue.run_with([container], run, reading=True)
         except TooLarge as error:
-            error.definite = True  # an answer that was too large for its message; of a read, so nothing has happened
+            error.definite = True  # The reply was too large for a message. A read has no side effects.
             raise
 
     async def get(
@@ -111,7 +113,10 @@ class Database:
         consistency: str = LINEARIZABLE,
         timeout_s: float | None = None,
     ) -> Versioned:
-        """See ``KeyValue``. ``consistency``: ``stale`` takes what the nearest replica has applied, without asking."""
+        """Read an object or a path inside it; see ``KeyValue``.
+
+        With ``consistency="stale"``, the nearest replica answers from its applied state, without contacting the leader.
+        """
         if consistency not in CONSISTENCIES or (consistency != LINEARIZABLE and snapshot):
             raise BadRequest(
                 f"consistency = {consistency!r:.50}: allowed are {', '.join(CONSISTENCIES)}, and with a snapshot only "
@@ -122,16 +127,17 @@ class Database:
         deadline_s = self._router.deadline(timeout_s)
         stale = consistency != LINEARIZABLE
         if stale and self.catalogue.known(container) is None and NAME.fullmatch(container):
-            # What is remembered of a container may be out of date in any case, and a shard that knows better says so.
+            # A stale catalogue read suffices: any cached record may be outdated, and shards report drops.
             record = await self.get(SYSTEM, container, consistency=consistency, timeout_s=timeout_s)
             self.catalogue.remember(container, record)
 
-        async def run(found: dict[str, Container]) -> Versioned:
+        async def run(containers: dict[str, Container]) -> Versioned:
             nonlocal stale
-            holder = found[container]
+            holder = containers[container]
             shard = self.shard_of(holder, key)
             if stale:
-                stale = False  # again it is because the container is another one: the replica here may not know yet
+                # A retry means that the container was replaced, which the local replica may not know yet.
+                stale = False
                 args: list[Any] = [holder.physical, key, list(path)]
                 return Versioned.from_wire(await self._router.read_stale(shard, args, deadline_s))
             at = None if snapshot is None else snapshot.get(shard)
@@ -161,12 +167,12 @@ class Database:
         stop = min(bounds) if bounds else None
         deadline_s = self._router.deadline(timeout_s)
 
-        async def run(found: dict[str, Container]) -> Page:
-            holder = found[container]
-            one = holder.separator is not None and holder.separator in prefix
-            shards = [self.shard_of(holder, prefix)] if one else list(range(self._config.shards))
+        async def run(containers: dict[str, Container]) -> Page:
+            holder = containers[container]
+            single_shard = holder.separator is not None and holder.separator in prefix
+            shards = [self.shard_of(holder, prefix)] if single_shard else list(range(self._config.shards))
 
-            # With a separator, neighbours may all be in one shard; without, keys are spread evenly.
+            # With a separator, adjacent keys may all be in one shard. Without one, keys are spread evenly.
             share = limit if holder.separator is not None else share_of(limit, len(shards))
 
             async def scan_shard(shard: int) -> Any:
@@ -182,54 +188,56 @@ class Database:
     async def scan_each(
         self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX
     ) -> list[Rows | None]:
-        """See ``LocalKeyValue``."""
+        """Scan several (prefix, start) ranges with one request per shard; see ``LocalKeyValue``."""
         ranges = [(max(start, prefix), prefix_end(prefix)) for prefix, start in places]
         for start, _ in ranges:
             check_text("start", start, self._config.key_size_bytes_max + 4)
         deadline_s = self._router.deadline(None)
 
-        async def run(found: dict[str, Container]) -> list[Rows | None]:
-            holder = found[container]
-            together: dict[int, list[int]] = {}
+        async def run(containers: dict[str, Container]) -> list[Rows | None]:
+            holder = containers[container]
+            by_shard: dict[int, list[int]] = {}
             for number, (prefix, _) in enumerate(places):
-                together.setdefault(self.shard_of(holder, prefix), []).append(number)
-            share = min(max(limit // len(together), 1), SCAN_LIMIT_MAX)
+                by_shard.setdefault(self.shard_of(holder, prefix), []).append(number)
+            share = min(max(limit // len(by_shard), 1), SCAN_LIMIT_MAX)
             parts: list[Rows | None] = [None] * len(places)
 
             async def scan_shard(shard: int) -> None:
-                some = [ranges[number] for number in together[shard]]
+                shard_ranges = [ranges[number] for number in by_shard[shard]]
                 try:
-                    answers = await self._router.read(shard, "scan", [holder.physical, some, share], deadline_s)
-                except BadRequest:  # its leader is a node of an earlier release
+                    answers = await self._router.read(shard, "scan", [holder.physical, shard_ranges, share], deadline_s)
+                except BadRequest:  # The shard's leader runs an earlier release, which scans only one range.
                     answers = [
-                        await self._router.read(shard, "scan", [holder.physical, *some[0], share, None], deadline_s)
+                        await self._router.read(
+                            shard, "scan", [holder.physical, *shard_ranges[0], share, None], deadline_s
+                        )
                     ]
-                for number, (rows, more, _) in zip(together[shard], answers, strict=False):
+                for number, (rows, more, _) in zip(by_shard[shard], answers, strict=False):
                     parts[number] = Rows(rows, rows[-1][0] + "\0" if more else None)
 
-            await self._router.each(together, scan_shard)
+            await self._router.each(by_shard, scan_shard)
             return parts
 
         return await self._read_with(container, run)
 
     def leads(self, container: str, key: str) -> bool:
-        """See ``LocalKeyValue``."""
+        """Return whether this node leads the key's shard, or no leader is known; see ``LocalKeyValue``."""
         holder = self.catalogue.known(container)
         return holder is None or self._router.leader(self.shard_of(holder, key)) in (None, self._env.name)
 
     async def ask_all(self, function: str, args: list[Any], deadline_s: float) -> list[Any]:
-        """The answers of all shards' leaders, in order, asked at the same time; raises the first error."""
+        """Call a function on all shard leaders concurrently. Return the replies in order, or raise the first error."""
         return await self._router.each(
             range(self._config.shards), lambda shard: self._router.call(shard, function, args, deadline_s)
         )
 
     async def watched(self, container: str, key: str | None, prefix: str | None) -> list[Any]:
-        """What a watch of a key, or of a prefix, begins with.
+        """Return the starting point for a watch of a key or of a prefix.
 
-        [the container's physical name, first key, end of the keys (null: none), [[shard, index, oldest index from which
-        changes are kept, leader], ...]]. Everything that is committed from now on has a greater index. Raises
-        ``NotFound``, ``BadRequest``, ``NotSupported`` with the policy ``quorum``, and ``Unavailable`` when a shard has
-        no working leader.
+        The result is [the container's physical name, first key, end of the key range or None, [[shard, index, oldest
+        index from which changes are kept, leader], ...]]. Every later commit has a greater index. Raises ``NotFound``,
+        ``BadRequest``, ``NotSupported`` with the policy ``quorum``, and ``Unavailable`` if a shard has no working
+        leader.
         """
         if self._config.replication == "quorum":
             raise NotSupported(
@@ -241,23 +249,23 @@ class Database:
         text = key if key is not None else prefix or ""
         if text or key is not None:
             check_text("prefix" if key is None else "key", text, self._config.key_size_bytes_max)
-        # Nothing lies between a string and the same string with the smallest character behind it.
+        # Appending the smallest character gives the immediate successor of a string.
         end = text + "\0" if key is not None else prefix_end(text) if text else None
         deadline_s = self._router.deadline(None)
 
-        async def run(found: dict[str, Container]) -> list[Any]:
-            holder = found[container]
-            one = key is not None or (holder.separator is not None and holder.separator in text)
-            shards = [self.shard_of(holder, text)] if one else list(range(self._config.shards))
+        async def run(containers: dict[str, Container]) -> list[Any]:
+            holder = containers[container]
+            single_shard = key is not None or (holder.separator is not None and holder.separator in text)
+            shards = [self.shard_of(holder, text)] if single_shard else list(range(self._config.shards))
             positions = await self._router.each(
                 shards, lambda shard: self._router.read(shard, "position", [holder.physical], deadline_s)
             )
-            ways = [[shard, *position] for shard, position in zip(shards, positions, strict=True)]
-            return [holder.physical, text, end, ways]
+            starts = [[shard, *position] for shard, position in zip(shards, positions, strict=True)]
+            return [holder.physical, text, end, starts]
 
         return await self._read_with(container, run)
 
-    # committing
+    # Committing
 
     async def commit(
         self,
@@ -268,21 +276,23 @@ class Database:
         timeout_s: float | None = None,
         repeated: bool = False,
     ) -> Committed:
-        """See ``KeyValue``. ``repeated``: this request id was sent before and may have had its effect."""
+        """Commit a transaction; see ``KeyValue``. ``repeated`` marks a retry that may already have taken effect."""
         all_reads = list(dict.fromkeys(reads)) if reads else []
         operands = self._check(all_reads, writes)
         request = self._requests.new() if request_id is None else request_id
         deadline_s = self._router.deadline(timeout_s)
 
-        def run(found: dict[str, Container]) -> Awaitable[Committed]:
-            return self._commit_parts(self._parts(all_reads, writes, operands, found), request, repeated, deadline_s)
+        def run(containers: dict[str, Container]) -> Awaitable[Committed]:
+            return self._commit_parts(
+                self._parts(all_reads, writes, operands, containers), request, repeated, deadline_s
+            )
 
         names = [write.container for write in writes] + [read.container for read in all_reads]
         try:
             return await self.catalogue.run_with(names, run)
         except (NotFound, *RETRIED) as error:
             if repeated:
-                # An earlier attempt may have had its effect: no node was reached now, or the container went after it.
+                # An earlier attempt may have taken effect before the nodes failed or the container was dropped.
                 error.definite = False
             raise
         finally:
@@ -290,75 +300,74 @@ class Database:
                 self._requests.settle(request)
 
     async def commit_all(self, wanted: Sequence[Wanted], *, repeated: bool = False) -> list[Committed | GoStoreError]:
-        """Commit several independent transactions. Returns for each the result or the error of :meth:`commit`.
+        """Commit several independent transactions, and return for each the result or the error of :meth:`commit`.
 
-        The transactions of one shard share a request. This is only a fast path: a transaction over several shards, in a
-        container that must be looked up, or after a failed attempt is left to :meth:`commit`. ``repeated``: some of
-        these request ids may have been sent before.
+        The transactions of one shard are batched into one request. This is only a fast path: :meth:`commit` handles
+        cross-shard transactions, containers that must be looked up, and retries. ``repeated`` means that some of these
+        request ids may have been sent before.
         """
         deadline_s = self._router.deadline(None)
         answers: dict[int, Committed | GoStoreError] = {}
         shards: dict[int, list[tuple[int, list[Any]]]] = {}
         alone: list[int] = []
-        for place, (reads, writes, request_id) in enumerate(wanted):
+        for position, (reads, writes, request_id) in enumerate(wanted):
             try:
                 parts = self._parts_if_known(reads, writes)
             except GoStoreError as error:
-                answers[place] = error
+                answers[position] = error
                 continue
             if parts is None or len(parts) != 1:
-                alone.append(place)
+                alone.append(position)
             else:
                 ((shard, *rest),) = parts
-                shards.setdefault(shard, []).append((place, [request_id, *rest]))
+                shards.setdefault(shard, []).append((position, [request_id, *rest]))
 
-        async def one(place: int, again: bool) -> None:
-            reads, writes, request_id = wanted[place]
+        async def commit_one(position: int, again: bool) -> None:
+            reads, writes, request_id = wanted[position]
             timeout_s = deadline_s - asyncio.get_running_loop().time()
             try:
-                answers[place] = await self.commit(
+                answers[position] = await self.commit(
                     reads, writes, request_id=request_id, repeated=repeated or again, timeout_s=timeout_s
                 )
             except GoStoreError as error:
-                answers[place] = error
+                answers[position] = error
 
-        async def several(shard: int, items: list[tuple[int, list[Any]]]) -> None:
+        async def commit_batch(shard: int, items: list[tuple[int, list[Any]]]) -> None:
             doubtful = False
 
             def args(again: bool) -> list[Any]:
                 nonlocal doubtful
-                doubtful = again  # an attempt before may have had its effect, whatever this one comes to
+                doubtful = again  # An earlier attempt may have taken effect, whatever the result of this one.
                 return [[[self._logged(request, again or repeated), *rest] for _, (request, *rest) in items]]
 
             try:
                 outcomes = await self._router.call_again(shard, "commits", args, deadline_s)
             except GoStoreError as error:
-                answers.update((place, error) for place, _ in items)
+                answers.update((position, error) for position, _ in items)
                 return
-            left: list[tuple[int, bool]] = []
-            for (place, (_, _, writes)), outcome in zip(items, outcomes, strict=True):
+            retries: list[tuple[int, bool]] = []
+            for (position, (_, _, writes)), outcome in zip(items, outcomes, strict=True):
                 try:
                     index = succeed(outcome)
-                    answers[place] = Committed({shard: index} if writes else {})
+                    answers[position] = Committed({shard: index} if writes else {})
                 except RETRIED as error:
-                    left.append((place, doubtful or not error.definite))
+                    retries.append((position, doubtful or not error.definite))
                 except NotFound as error:
                     if "dropped" in error.details:
-                        self._forget(wanted[place])  # so that the next attempt looks it up
-                        left.append((place, doubtful))
+                        self._forget(wanted[position])  # so that the next attempt looks it up
+                        retries.append((position, doubtful))
                     else:
-                        answers[place] = error
+                        answers[position] = error
                 except GoStoreError as error:
-                    answers[place] = error
-            await self._all(one(place, again) for place, again in left)
+                    answers[position] = error
+            await self._all(commit_one(position, again) for position, again in retries)
 
-        await self._all(
-            [*(several(shard, items) for shard, items in shards.items()), *(one(place, False) for place in alone)]
-        )
-        return [answers[place] for place in range(len(wanted))]
+        batches = [commit_batch(shard, items) for shard, items in shards.items()]
+        await self._all([*batches, *(commit_one(position, False) for position in alone)])
+        return [answers[position] for position in range(len(wanted))]
 
     async def _all(self, coroutines: Iterable[Coroutine[Any, Any, None]]) -> None:
-        """Run them at the same time; a lone one needs no task."""
+        """Run coroutines concurrently. A single one is awaited directly, without a task."""
         work = list(coroutines)
         if len(work) == 1:
             await work[0]
@@ -366,24 +375,28 @@ class Database:
             await together(self._env, "db-commits", work)
 
     def _parts_if_known(self, reads: Sequence[Read], writes: Sequence[Write]) -> list[list[Any]] | None:
-        """As :meth:`_parts`; None when a container has to be looked up first. Raises as :meth:`_check`."""
+        """Validate a transaction and split it by shard, or return None if one of its containers is not cached.
+
+        See :meth:`_parts` for the result and :meth:`_check` for the errors.
+        """
         operands = self._check(reads, writes)
-        found: dict[str, Container] = {}
+        containers: dict[str, Container] = {}
         for operation in (*writes, *reads):
             known = self.catalogue.known(operation.container)
             if known is None:
                 return None
-            found[operation.container] = known
-        return self._parts(reads, writes, operands, found)
+            containers[operation.container] = known
+        return self._parts(reads, writes, operands, containers)
 
     def _forget(self, wanted: Wanted) -> None:
         reads, writes, _ = wanted
         self.catalogue.forget(operation.container for operation in (*reads, *writes))
 
     def _logged(self, request: RequestId, repeated: bool) -> list[Any]:
-        """A request id as it stands in the log."""
+        """Return a request id in the form in which it is stored in a shard's log."""
         logged = [request.client, request.sequence, repeated]
-        # Stamps are no order of time: what the client waited for before may be executed after what it asked for then.
+        # The policy quorum orders commands by timestamp, not by real time. An earlier request may be executed after a
+        # later one, so the later one must not mark it as settled.
         return logged if self._config.replication == "quorum" else [*logged, request.settled_below]
 
     async def _commit_parts(
@@ -406,7 +419,7 @@ class Database:
         return Committed({s: v for s, v in versions or [[shard, index]] if s in written})
 
     def _check(self, reads: Sequence[Read], writes: Sequence[Write]) -> list[bytes]:
-        """Raises for what is beyond the limits; the packed values of the writes."""
+        """Validate a transaction against the limits, raising if it exceeds one, and return its serialized values."""
         config = self._config
         operations = len(reads) + len(writes)
         if operations > config.transaction_operations_max:
@@ -426,23 +439,27 @@ class Database:
                 check_text("key", read.key, config.key_size_bytes_max)
                 size += len(read.key)
             elif not 0 <= read.shard < config.shards:
-                raise BadRequest(f"a range of shard {read.shard}: there are {config.shards}")
+                raise BadRequest(f"a range read names shard {read.shard}, but there are {config.shards} shards")
         if size > TRANSACTION_SIZE_BYTES_MAX:
             raise TooLarge(f"a transaction of {size} bytes; at most {TRANSACTION_SIZE_BYTES_MAX} are allowed")
         return operands
 
     def _parts(
-        self, reads: Sequence[Read], writes: Sequence[Write], operands: Sequence[bytes], found: dict[str, Container]
+        self,
+        reads: Sequence[Read],
+        writes: Sequence[Write],
+        operands: Sequence[bytes],
+        containers: dict[str, Container],
     ) -> list[list[Any]]:
-        """[shard, reads, writes] of every shard concerned; the first one that is written comes first."""
+        """Split a transaction into one [shard, reads, writes] per shard, starting with the shard of its first write."""
         parts: dict[int, list[Any]] = {}
         for write, operand in zip(writes, operands, strict=True):
-            holder = found[write.container]
+            holder = containers[write.container]
             shard = self.shard_of(holder, write.key)
             part = parts.setdefault(shard, [shard, [], []])
             part[2].append([write.operation, holder.physical, write.key, list(write.path), operand])
         for read in reads:
-            holder = found[read.container]
+            holder = containers[read.container]
             shard = self.shard_of(holder, read.key) if isinstance(read, PointRead) else read.shard
             part = parts.setdefault(shard, [shard, [], []])
             wire = read.to_wire()

@@ -1,30 +1,30 @@
-"""Dropped containers, and how a shard may forget them.
+"""The protocol that lets a shard reject requests for dropped containers without remembering all of them.
 
-A node remembers for any time what a container's name stands for, so a shard must refuse what is meant for one that was
-dropped: else the node would go on with it, beside the container that others have created anew under that name. The
-shard keeps the names of the last ``DROPPED_MAX`` dropped ones. It may have forgotten others when it keeps so many;
-from then on it takes for alive only containers that were *admitted*, and refuses all others just as if they were
-dropped. A node that is refused looks the container up again, and admits it if it is still the one that it knew.
+A node may cache the meaning of a container's name indefinitely, so a shard must reject requests for a dropped
+container. Otherwise the node would keep using it while others use a new container with the same name. The shard
+remembers the last ``DROPPED_MAX`` dropped containers. Once that list is full, it may have forgotten older ones. From
+then on it accepts only containers that were *admitted*, and rejects all others as if they were dropped. A node whose
+request is rejected looks the container up again, and admits it if it is still the same one.
 
-What is admitted lives in the shard as ordinary objects of the container :data:`ADMITTED`, replicated and kept as all
-objects are: one for each admitted container, and the object :data:`DROPS`, which every drop writes. Whoever drops
+Admissions are ordinary, replicated objects in the shard's container :data:`ADMITTED`. There is one for each admitted
+container, plus the object :data:`DROPS`, which every drop writes. To drop a container, a node
 
 1. marks the container's record as being dropped,
-2. writes :data:`DROPS` and removes the admission of the container, in one commit of each shard,
-3. removes the objects and has the name remembered, by the command ``drop`` of each shard;
+2. writes :data:`DROPS` and removes the container's admission, in one commit per shard,
+3. sends each shard the command ``drop``, which removes the objects and remembers the name.
 
-and whoever admits
+To admit a container, a node
 
 1. reads the version of :data:`DROPS` in each shard,
-2. looks the container up: it must not be marked,
-3. writes the admission, in a commit of each shard that requires this version.
+2. looks the container up and checks that it is not marked,
+3. writes the admission in each shard, in a commit that is conditional on that version.
 
-So an admission is either before the second step of a drop, which removes it, or it has looked the container up after
-the mark, and was not made, or the version has changed, and it is refused as a conflict. What is not admitted when its
-name is forgotten, is never admitted later; and no other container ever has its name.
+An admission that races with a drop therefore ends in one of three ways. It commits before step 2 of the drop, which
+removes it. Or it sees the mark and is not made. Or the version has changed and it fails with a conflict. So a dropped
+container is never admitted after its name is forgotten, and no other container ever has its physical name.
 
-A shard in which nothing was dropped by this rule (no :data:`DROPS`) does as the releases before it did, so that their
-logs and snapshots mean what they meant.
+A shard in which nothing was dropped by this protocol (it has no :data:`DROPS`) behaves as in earlier releases, so that
+their logs and snapshots keep their meaning.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ from gostore.services.db.shard import succeed
 
 
 async def drop_in(router: Router, shard: int, physical: str, deadline_s: float) -> None:
-    """The steps 2 and 3 of a drop. They may be done again."""
+    """Drop a container in one shard: revoke its admission, then remove its objects. This is idempotent."""
     writes = [["set", ADMITTED, DROPS, [], pack(None)], ["delete", ADMITTED, physical, [], pack(None)]]
     succeed(await router.call(shard, "commit", [None, [], writes], deadline_s))
     await router.call(shard, "drop", [physical], deadline_s)
 
 
 async def drops_in(router: Router, shard: int, deadline_s: float) -> int:
-    """The version of :data:`DROPS`; 0: there is none."""
-    found = await router.read(shard, "get", [ADMITTED, DROPS, [], None], deadline_s)
-    return Versioned.from_wire(found).version
+    """Return the version of a shard's :data:`DROPS` object, which every drop changes, or 0 if it does not exist."""
+    reply = await router.read(shard, "get", [ADMITTED, DROPS, [], None], deadline_s)
+    return Versioned.from_wire(reply).version
 
 
 async def admit_in(router: Router, shard: int, physical: str, drops: int, deadline_s: float) -> None:
-    """Raises ``Conflict`` when something was dropped since :data:`DROPS` had this version."""
+    """Admit a container in one shard. Raises ``Conflict`` if :data:`DROPS` no longer has the version ``drops``."""
     reads, writes = [PointRead(ADMITTED, DROPS, drops).to_wire()], [["set", ADMITTED, physical, [], pack(None)]]
     succeed(await router.call(shard, "commit", [None, reads, writes], deadline_s))

@@ -1,63 +1,63 @@
-"""The state machine of one shard: what the entries of its log mean.
+"""The replicated state machine of one shard, which executes the commands in its log.
 
-Pure and deterministic: ``apply(command, index)`` depends on the commands before it and on nothing else, so that every
-replica that applies the same log holds the same state, to the byte (:meth:`ShardMachine.digest`). It never raises for
-what a client, or a node with a mistake, may have sent: what raises here stops all replicas, and again at every start.
-The outcome says what happened. Commands and outcomes are msgpack arrays:
+It is pure and deterministic: ``apply(command, index)`` depends only on the preceding commands, so replicas that apply
+the same log hold byte-identical state (:meth:`ShardMachine.digest`). It never raises for input that a client or a
+buggy node may have sent, because an exception here would stop all replicas, again at every restart. Errors are
+reported in the outcome instead. Commands and outcomes are msgpack arrays:
 
 =========================================================  ============================================================
 command                                                    outcome
 =========================================================  ============================================================
-``["commit", request, reads, writes]``: a transaction of   ``["ok", index]``, ``["conflict", container, key, why,
-this shard alone                                           lock]``, ``["error", code, message]``, ``["dropped",
+``["commit", request, reads, writes]``: a single-shard     ``["ok", index]``, ``["conflict", container, key, why,
+transaction                                                lock]``, ``["error", code, message]``, ``["dropped",
                                                            container]``, ``["forgotten"]``
-``["commits", [[request, reads, writes], ...]]``: several   ``["each", [outcome, ...]]``, as above
-of them, one after the other
+``["commits", [[request, reads, writes], ...]]``: a        ``["each", [outcome, ...]]``, each as above
+batch of them, executed in order
 ``["begin", request, reads, writes, shards,                as above, with ``["begun", id]`` instead of ``["ok"]``;
-generation]``: the first shard of several validates,       ``["pending", id]`` when the request was repeated and the
-locks, and becomes their coordinator                       decision is not there yet
-``["prepare", id, shard, reads, writes]``: another shard   ``["ok", index]`` or a refusal as above
-validates and locks, on behalf of the coordinator
-``["decide", id, commit]``: at the coordinator the         ``["decided", commit, index]``: the one that stands
-decision itself, at the others its execution               (index 0: nothing was prepared here, or it is done)
-``["forget", id]``: it was aborted, or every shard has      ``["ok", index]``
-executed it
+generation]``: the first of several shards validates,      ``["pending", id]`` for a duplicate request whose
+locks, and becomes the coordinator                         transaction is not decided yet
+``["prepare", id, shard, reads, writes]``: a participant   ``["ok", index]`` or a rejection as above
+validates and locks on behalf of the coordinator
+``["decide", id, commit]``: the coordinator records the    ``["decided", commit, index]``: the decision in force
+decision; a participant executes it                        (index 0: not prepared here, or already executed)
+``["forget", id]``: the transaction was aborted, or        ``["ok", index]``
+every shard has executed it
 ``["drop", container]``                                    ``["ok", index]``
 =========================================================  ============================================================
 
-*commits* are transactions of several tasks, or clients, that came together: an entry for all costs each replica less
-than one for each. They are as atomic as if each had its own entry, no more; but what they write has one version, the
-index. So no two of them may write the same object (:func:`.shard.apart`): who knows the version of its own write would
-take the other one's for it.
+*Batches.* ``commits`` holds transactions from several tasks or clients that arrived together, because one entry is
+cheaper for the replicas than many. Each transaction is atomic by itself, but the batch is not. All its writes get the
+same version, the index. No two of its transactions may therefore write the same object
+(:func:`gostore.services.db.shard.apart`): a client would mistake the other's write for its own.
 
-Sessions. A request id is ``[client, sequence, repeated, settled below]``. The outcome of a request is kept and given
-again, so that a request that is in the log twice is executed once. What its client waits for no longer (*settled
-below*) is not kept; it is refused as ``["forgotten"]``, for an attempt may come late, even the first one: from a node
-that stood still, say, while another one served the second. Memory is bounded: of a client that does not say what it
-waits for, the last :data:`SESSION_OUTCOMES_MAX` outcomes, and the :data:`SESSIONS_MAX` clients heard last; a request
-whose outcome may have been dropped is refused as well, and never guessed at. (Logs of the first version have no
-*settled below*.)
+*Sessions.* A request id is ``[client, sequence, repeated, settled below]``. The outcome of a request is cached and
+returned again, so a request that is in the log twice is executed once. Outcomes that the client no longer waits for
+(sequence numbers under *settled below*) are discarded, and such requests are rejected as ``["forgotten"]``. This
+matters because even a first attempt may arrive late, for example from a node that was paused while another node served
+the retry. Memory is bounded: the machine keeps the :data:`SESSIONS_MAX` most recently active clients, and the last
+:data:`SESSION_OUTCOMES_MAX` outcomes of a client that does not send *settled below*. A request whose outcome may have
+been evicted is rejected too; the outcome is never guessed. (Logs of the first version have no *settled below*.)
 
-One case rests on time: the first attempt of a client that is not remembered is taken for new. It comes before its
-caller's deadline, as no node begins anything later (:meth:`.Router.call_again`, :meth:`.Pace.stood_s`). So it could be
-old only if :data:`SESSIONS_MAX` other clients had written to this shard since it was sent.
+One case depends on timing: a first attempt from an unknown client is assumed to be new. It arrives before its caller's
+deadline, because no node starts a request after that (:meth:`.Router.call_again`, :meth:`.Pace.stood_s`). It could
+therefore be stale only if :data:`SESSIONS_MAX` other clients had written to this shard since it was sent.
 
-The size limit of values decides what an entry does, and nodes may be configured differently, or change it while the log
-stays. So the log itself says which limit holds: the object :data:`VALUE_SIZE_MAX`, which a leader writes together with
-the first commit of a shard, and before others whenever it is configured with another limit (:meth:`.Shard.propose`).
-Only before that object exists, in logs of earlier releases, does the limit of the node apply.
+*Size limit.* The size limit of values affects the outcome of an entry, but nodes may be configured differently, or be
+reconfigured while the log remains. The limit is therefore stored in the log, as the object :data:`VALUE_SIZE_MAX`. A
+leader writes it with the first commit of a shard, and before any other whenever its own limit differs
+(:meth:`.Shard.propose`). The node's limit applies only while that object does not exist, in logs of earlier releases.
 
-A shard that coordinates is a client too, at the shards that take part: its requests are the transactions, their
-sequence numbers the indices of their ``begin``. What was executed is remembered like that, so that a ``prepare`` that
-comes late, while the coordinator still answers "committed", is refused and not executed a second time.
+A coordinating shard is also a client of the participating shards. Its requests are the transactions, and their
+sequence numbers are the indices of their ``begin`` entries. Participants remember executed transactions in this way,
+so a late ``prepare`` is rejected rather than executed a second time while the coordinator still answers "committed".
 
-Two-phase commit (Gray, "Notes on Data Base Operating Systems", 1978; with logged participants and coordinator as in
-Corbett et al., "Spanner", OSDI 2012, section 4.2.1). A transaction's id is (coordinator shard, generation, index of its
-``begin``): no other ever has it. The decision is an entry of the coordinator's log; ``commit`` can only be decided
-while the ``begin`` is pending, and ``commit`` is forgotten only after every shard has executed it. Hence a coordinator
-that does not know an id can answer "aborted" with certainty, so that it need not remember what it aborted (presumed
-abort: Mohan, Lindsay and Obermarck, "Transaction management in the R* distributed database management system", TODS
-1986), and a pending one can be aborted by an entry of the log: no lock stays for ever.
+*Two-phase commit* (Gray, "Notes on Data Base Operating Systems", 1978; with logged participants and coordinator as in
+Corbett et al., "Spanner", OSDI 2012, section 4.2.1). A transaction's unique id is (coordinator shard, generation, index
+of its ``begin``). The decision is an entry in the coordinator's log. A commit can be decided only while the ``begin``
+is pending, and is forgotten only after every shard has executed it. A coordinator that does not know an id can
+therefore safely answer "aborted", and need not remember aborts (presumed abort: Mohan, Lindsay and Obermarck,
+"Transaction management in the R* distributed database management system", TODS 1986). A log entry can always abort a
+pending transaction, so no lock is held forever.
 """
 
 from __future__ import annotations
@@ -80,38 +80,43 @@ from gostore.services.db.transaction import Clash, LockTable, Place, find_clash
 from gostore.services.db.values import Room, Step, evaluate, replace
 
 SESSIONS_MAX: Final = 1024
-"""Clients remembered per shard. A client is a node, or a notebook that is connected to one."""
+"""The maximum client sessions that a shard keeps to detect duplicates. A client is a node or a connected notebook."""
 
 SESSION_OUTCOMES_MAX: Final = 512
-"""Outcomes kept in a shard for a client that does not say which ones it still waits for."""
+"""The maximum outcomes that a shard caches for a client that does not report which requests it still waits for."""
 
 SESSION_OPEN_MAX: Final = 65_536
-"""Outcomes kept for a client that says so, from the oldest that it waits for on."""
+"""The maximum outcomes that a shard caches for a client that reports the oldest request that it still waits for."""
 
 PREPARED_MAX: Final = 1024
-"""Transactions across shards that may hold locks in one shard. More are refused as a conflict."""
+"""The maximum cross-shard transactions that hold locks in one shard. Further ones fail with a conflict."""
 
 DROPPED_MAX: Final = 4096
-"""Dropped containers that are remembered, so that a node that does not know of the drop cannot write into one."""
+"""The maximum dropped containers that a shard remembers, to reject writes from nodes that missed the drop."""
 
 ADMITTED: Final = ".admitted"
 DROPS: Final = "drops"
-"""Container of the containers that still exist, for shards that may have forgotten dropped ones; and the object in it
-that every drop writes. See :mod:`gostore.services.db.drops`."""
+"""The key of the object in :data:`ADMITTED` that every drop of a container writes.
+
+That container lists the containers that still exist, for shards that may have forgotten dropped ones. See
+:mod:`gostore.services.db.drops`.
+"""
 
 VALUE_SIZE_MAX: Final = (".settings", "value_size_bytes_max")
-"""The object that sets the limit of packed values for later entries."""
+"""The (container, key) of the object that sets the size limit of serialized values for later log entries."""
 
 RANGE_KEYS_MAX: Final = 1024 * 1024
-"""Objects in all ranges that one transaction read in one shard. All are checked again while nothing else runs. A
-transaction of 1024 scans can have read so many."""
+"""The maximum objects in all the ranges that one transaction has read in one shard.
+
+Validation checks all of them again while nothing else runs. A transaction with 1024 scans can reach this number.
+"""
 
 COMMANDS: Final = ("commit", "commits", "begin", "prepare", "decide", "forget", "drop")
-"""The commands of this release. A later format of a command has another name."""
+"""The log commands that this release knows. A later format of a command gets a new name."""
 
 SNAPSHOT_FORMAT: Final = 1
 SNAPSHOT_PIECE_SIZE_BYTES: Final = 256 * 1024
-"""The approximate size of what is packed, sent and written at a time."""
+"""The approximate size of a snapshot chunk, which is serialized, sent and written as a unit."""
 
 Outcome = list[Any]
 _ROW_OVERHEAD_BYTES: Final = 16
@@ -126,7 +131,7 @@ _UNREADABLE: Final = (
     "['set' | 'delete' | 'add', container, key, path, packed value]"
 )
 
-_NO_REQUEST: Final = (  # not quoted in the message: it may be nested too deep
+_NO_REQUEST: Final = (  # The message does not quote the id, which may be nested too deeply.
     "the request id cannot be read: expected [client, sequence, repeated], and maybe what is settled below"
 )
 
@@ -136,7 +141,7 @@ def is_transaction_id(transaction: Any) -> bool:
 
 
 def is_request(request: Any) -> bool:
-    """Whether this is a request id in the form in which the log has it."""
+    """Return whether this is a well-formed request id, in the form that the log stores."""
     if type(request) is list and [*map(type, request)] == [str, int, bool, int]:
         return True  # the usual case, in half the time
     match request:
@@ -146,12 +151,12 @@ def is_request(request: Any) -> bool:
 
 
 def is_sound(command: Sequence[Any]) -> bool:
-    """Whether a command is well-formed, apart from its reads and writes, which are checked at execution."""
+    """Return whether a command is well-formed, apart from its reads and writes, which are checked on execution."""
     match command:
         case ["commits", items]:
             return isinstance(items, list) and all(isinstance(item, list) and len(item) == 3 for item in items)
         case ["begin", _, _, _, shards, generation]:
-            return isinstance(shards, list) and all(isinstance(one, int) for one in [*shards, generation])
+            return isinstance(shards, list) and all(isinstance(number, int) for number in [*shards, generation])
         case ["prepare", transaction, coordinator, _, _]:
             return is_transaction_id(transaction) and isinstance(coordinator, int)
         case ["decide", transaction, commit]:
@@ -164,14 +169,14 @@ def is_sound(command: Sequence[Any]) -> bool:
 
 
 def unpack_command(payload: bytes) -> list[Any]:
-    # As lenient as the wire format: what was received must be readable here, to be refused.
+    # Be as lenient as the wire format: anything that was received must be decodable here, so that it can be rejected.
     command: list[Any] = msgpack.unpackb(payload, raw=False, strict_map_key=False)
     return command
 
 
 @dataclass(slots=True)
 class Prepared:
-    """A transaction across shards that passed validation here and holds its locks. ``values``: what it will write."""
+    """A cross-shard transaction that has passed validation here and holds its locks. ``values`` are its writes."""
 
     coordinator: int
     index: int
@@ -181,7 +186,7 @@ class Prepared:
 
 @dataclass(slots=True)
 class Coordinated:
-    """A transaction that this shard coordinates; ``committed``: None while it is pending."""
+    """The record of a transaction that this shard coordinates. ``committed`` is None until it is decided."""
 
     shards: list[int]
     request: list[Any] | None
@@ -191,22 +196,23 @@ class Coordinated:
 
 @dataclass(slots=True)
 class _Session:
+    """The cached outcomes of one client's requests, by sequence number, used to detect duplicates."""
+
     outcomes: OrderedDict[int, Outcome] = field(default_factory=OrderedDict)
     dropped: int = -1
-    """Requests up to this sequence number that were not executed never will be. Their outcomes are not known any more.
-    """
+    """The sequence number up to which outcomes were discarded. Requests up to it that have not run never will."""
 
     def settle(self, below: int) -> None:
-        """The client does not wait for requests below this number."""
+        """Discard the outcomes of the requests below this sequence number, for which the client no longer waits."""
         self.dropped = below - 1
         while self.outcomes and next(iter(self.outcomes)) < below:
             self.outcomes.popitem(last=False)
 
 
 def _as_request(transaction: str, coordinator: int) -> tuple[str, int]:
-    """The client and the sequence number under which a participating shard remembers the transaction.
+    """Return the (client, sequence number) under which a participating shard remembers a transaction.
 
-    The generation is not part of the client's name: otherwise each new leader would add a client and displace another.
+    The client's name omits the generation. Otherwise each new leader would add a session and evict another.
     """
     return f"shard {coordinator}", int(transaction.rpartition(".")[2])
 
@@ -216,18 +222,19 @@ def _bad_request(message: str) -> Outcome:
 
 
 def _size_max(packed: bytes | None) -> int | None:
-    """The limit in a packed value; None if there is none."""
+    """Deserialize the stored size limit of values. Return None if it is absent or not an integer."""
     try:
-        found = None if packed is None else unpack(packed)
+        limit = None if packed is None else unpack(packed)
     except (ValueError, TypeError):
         return None
-    return found if isinstance(found, int) else None
+    return limit if isinstance(limit, int) else None
 
 
 class ShardMachine:
-    """The state of one shard, changed only by the entries of its log.
+    """The deterministic state machine of one shard: its objects, locks, client sessions and open transactions.
 
-    ``value_size_bytes_max``: the limit until the log sets one.
+    Only the entries of the shard's log change it. ``value_size_bytes_max`` is the size limit of values until the log
+    sets one.
     """
 
     def __init__(self, shard: int, value_size_bytes_max: int) -> None:
@@ -238,16 +245,16 @@ class ShardMachine:
         self.coordinated: dict[str, Coordinated] = {}
         self.applied = 0
         self.logged_size_max: int | None = None
-        """The limit of packed values that the log has set."""
+        """The size limit of serialized values that the log has set, or None if it has set none."""
         self.value_size_bytes_max = value_size_bytes_max
         self._sessions: OrderedDict[str, _Session] = OrderedDict()
         self._sessions_dropped = False
         self._dropped: OrderedDict[str, int] = OrderedDict()
 
-    # applying
+    # Applying entries
 
     def apply(self, command: Sequence[Any], index: int) -> Outcome:
-        """Execute one entry of the log; indices grow by one."""
+        """Execute one log entry and return its outcome. Entries must be applied in index order."""
         self.applied = index
         match command:
             case ["commit", request, reads, writes]:
@@ -276,7 +283,7 @@ class ShardMachine:
                     self._dropped.popitem(last=False)
                 self.store.drop(container, index)
                 return ["ok", index]
-        # An entry that this node cannot read must stop it, and not be skipped: others may have applied it.
+        # An unreadable entry must stop this node instead of being skipped, because others may have applied it.
         if isinstance(command, list) and command and isinstance(command[0], str) and command[0] not in COMMANDS:
             raise NotSupported(
                 f"shard {self.shard}: entry {index} is a command {command[0]!r:.40}, which this release does not know: "
@@ -285,7 +292,7 @@ class ShardMachine:
         raise Corrupt(f"shard {self.shard}: entry {index} is not a command: {command!r:.100}")
 
     def skip(self, index: int) -> None:
-        """An entry that the replication protocol itself has written."""
+        """Advance past a log entry that the replication protocol wrote for itself."""
         self.applied = index
 
     def _once(self, request: Any, execute: Callable[..., Outcome], *args: Any) -> Outcome:
@@ -309,40 +316,40 @@ class ShardMachine:
         if known is not None:
             return known
         if sequence <= session.dropped and (repeated or settled):
-            # This also holds for a request that is not marked as repeated: a later attempt may have arrived before it.
+            # This also covers a request that is not marked as a retry: a later attempt may have overtaken it.
             return ["forgotten"]
         outcome = execute(*args)
         if outcome[0] == "dropped":
-            # A repeated request may mean a new container of that name, or follow an admission of this one.
+            # Do not cache this outcome: a retry may target a new container, or follow an admission of this one.
             return outcome
-        # A repeated request must wait if the first one still has a driver, instead of driving it a second time.
+        # A duplicate must wait while the first attempt has a driver, instead of driving the transaction again.
         session.outcomes[sequence] = ["pending", outcome[1]] if outcome[0] == "begun" else outcome
         if len(session.outcomes) > (SESSION_OPEN_MAX if settled and settled[0] else SESSION_OUTCOMES_MAX):
             session.dropped = max(session.dropped, session.outcomes.popitem(last=False)[0])
         return outcome
 
     def outcome_of(self, client: str, sequence: int) -> Outcome | None:
-        """Keep the outcome of a request."""
+        """Return the cached outcome of a client's request, or None if there is none."""
         session = self._sessions.get(client)
         return None if session is None else session.outcomes.get(sequence)
 
     def is_dropped(self, container: str) -> bool:
-        """Whether the container was dropped, or may have been. A node that knows that it exists admits it."""
+        """Return whether the container was, or may have been, dropped. A node that knows it exists can admit it."""
         if container in self._dropped:
             return True
-        if len(self._dropped) < DROPPED_MAX or container.startswith(
-            "."
-        ):  # all drops are known, or a system's container
-            return False
+        if len(self._dropped) < DROPPED_MAX or container.startswith("."):
+            return False  # All drops are known, or it is a system container.
         return bool(self.store.version(ADMITTED, DROPS)) and not self.store.version(ADMITTED, container)
 
     def _examine(self, reads: Any, writes: Any) -> tuple[list[Read], dict[Place, bytes | None]] | Outcome:
-        """The reads and the new values of a transaction that may commit now, or its refusal. Changes nothing."""
+        """Validate a transaction without changing state. Return its reads and new values, or the rejecting outcome."""
         try:
             parsed = [read_from_wire(read) for read in reads]
-            places = [(container, key) for _, container, key, _, _ in writes]
+            object_ids = [(container, key) for _, container, key, _, _ in writes]
             if self._dropped:
-                for container in dict.fromkeys([read.container for read in parsed] + [place[0] for place in places]):
+                for container in dict.fromkeys(
+                    [read.container for read in parsed] + [object_id[0] for object_id in object_ids]
+                ):
                     if isinstance(container, str) and self.is_dropped(container):
                         return ["dropped", container]
             if parsed or self.locks:
@@ -350,14 +357,14 @@ class ShardMachine:
                     if type(read) is RangeRead:
                         self._check_ranges(parsed)
                         break
-                clash = find_clash(self.store, self.locks, parsed, places)
+                clash = find_clash(self.store, self.locks, parsed, object_ids)
                 if clash is not None:
                     return ["conflict", *clash]
-            return parsed, self._evaluate(writes, places)
+            return parsed, self._evaluate(writes, object_ids)
         except GoStoreError as error:
             return ["error", error.code, error.message]
         except (ValueError, TypeError, RecursionError):
-            # Not the text of the error, which may differ in another release of Python.
+            # Omit the exception's text, which may differ between Python versions and so between replicas.
             return _bad_request(_UNREADABLE)
 
     def _check_ranges(self, reads: list[Read]) -> None:
@@ -369,35 +376,35 @@ class ShardMachine:
                 f"{RANGE_KEYS_MAX} are allowed: read less in one transaction"
             )
 
-    def _evaluate(self, writes: list[Any], places: list[Place]) -> dict[Place, bytes | None]:
-        """The new values of the written objects."""
+    def _evaluate(self, writes: list[Any], object_ids: list[Place]) -> dict[Place, bytes | None]:
+        """Compute the new serialized value of each written object, or None for a deleted one."""
         values: dict[Place, bytes | None] = {}
         inside: dict[Place, list[Step]] = {}
         limit = self.logged_size_max or self.value_size_bytes_max
-        if self.logged_size_max is None and VALUE_SIZE_MAX in places:
-            limit = _size_max(writes[places.index(VALUE_SIZE_MAX)][4]) or limit  # also for this commit
-        for write, place in zip(writes, places, strict=True):
+        if self.logged_size_max is None and VALUE_SIZE_MAX in object_ids:
+            limit = _size_max(writes[object_ids.index(VALUE_SIZE_MAX)][4]) or limit  # It applies to this commit too.
+        for write, object_id in zip(writes, object_ids, strict=True):
             operation, container, key, path, operand = write
             if not (type(container) is type(key) is str and type(operand) is bytes and type(write) is list):
                 raise BadRequest(_UNREADABLE)
             if operation == "set" and not path and not inside and len(operand) <= limit:
-                values[place] = operand  # the usual case
-            elif operation in ("set", "delete") and not path and place not in inside:
-                values[place] = replace(operation, operand, limit)
+                values[object_id] = operand  # the usual case
+            elif operation in ("set", "delete") and not path and object_id not in inside:
+                values[object_id] = replace(operation, operand, limit)
             elif operation in OPERATIONS:
-                if place not in values:
-                    values[place] = self._packed(place)
-                inside.setdefault(place, []).append((operation, path_from_wire(path), operand))
+                if object_id not in values:
+                    values[object_id] = self._packed(object_id)
+                inside.setdefault(object_id, []).append((operation, path_from_wire(path), operand))
             else:
                 raise BadRequest(_UNREADABLE)
         if inside:
-            room = Room(limit)
-            for place, steps in inside.items():
-                values[place] = evaluate(values[place], steps, limit, room)
+            budget = Room(limit)
+            for object_id, steps in inside.items():
+                values[object_id] = evaluate(values[object_id], steps, limit, budget)
         return values
 
-    def _packed(self, place: Place) -> bytes | None:
-        stored = self.store.current(*place)
+    def _packed(self, object_id: Place) -> bytes | None:
+        stored = self.store.current(*object_id)
         return None if stored is None else stored.packed
 
     def _commit(self, reads: Any, writes: Any, index: int) -> Outcome:
@@ -406,7 +413,7 @@ class ShardMachine:
         return self._commit_any(reads, writes, index)
 
     def _fast_commit(self, writes: Any, index: int) -> bool:
-        """The fast path of most commits, which replace one whole object. Returns False for all others."""
+        """Apply a commit that replaces one whole object, the common case. Return False for any other commit."""
         if type(writes) is not list or len(writes) != 1 or self._dropped or self.prepared:
             return False
         write, limit = writes[0], self.logged_size_max
@@ -433,7 +440,7 @@ class ShardMachine:
     def _read_size_max(self) -> None:
         self.logged_size_max = _size_max(self._packed(VALUE_SIZE_MAX))
 
-    # two-phase commit
+    # Two-phase commit
 
     def _begin(self, request: Any, reads: Any, writes: Any, shards: list[int], generation: int, index: int) -> Outcome:
         transaction = f"{self.shard}.{generation}.{index}"
@@ -463,19 +470,19 @@ class ShardMachine:
             self._settle_session(coordinated, index)
         prepared = self.prepared.pop(transaction, None)
         if prepared is None:
-            # The coordinator has forgotten it, or this shard has executed it already, or has refused to prepare it.
+            # The coordinator has forgotten it, or this shard has already executed it or refused to prepare it.
             return ["decided", commit and coordinated is not None, index if coordinated is not None else 0]
         self.locks.release(transaction)
         if coordinated is None:
             self._once([*_as_request(transaction, prepared.coordinator), False], list, ["decided", commit, index])
         if commit:
             for (container, key), packed in prepared.values.items():
-                if container not in self._dropped:  # dropped meanwhile: nothing would ever remove it again
+                if container not in self._dropped:  # Nothing would ever remove a write to a dropped container.
                     self.store.write(container, key, packed, index, prepared.index)
         return ["decided", commit, index]
 
     def _was_executed(self, transaction: str, coordinator: int) -> bool:
-        """Whether it was prepared and decided here. Also True if that may have been dropped from memory."""
+        """Return whether the transaction was prepared and decided here, or its record may have been evicted."""
         client, sequence = _as_request(transaction, coordinator)
         session = self._sessions.get(client)
         return session is not None and (sequence <= session.dropped or sequence in session.outcomes)
@@ -492,10 +499,10 @@ class ShardMachine:
         else:
             session.outcomes[sequence] = ["conflict", *Clash("", "", "was refused by another shard", lock=False)]
 
-    # snapshots
+    # Snapshots
 
     def snapshot(self) -> Iterator[bytes]:
-        """The whole state as a stream of bounded pieces. Later changes do not affect it."""
+        """Serialize the whole state as a stream of chunks of bounded size. Later changes do not affect the stream."""
         rows = {container: self.store.rows(container) for container in self.store.containers()}
         header = ["header", SNAPSHOT_FORMAT, self.shard, self.applied, self._sessions_dropped]
         small: list[list[Any]] = [["dropped", container, index] for container, index in self._dropped.items()]
@@ -506,7 +513,7 @@ class ShardMachine:
         small += [
             [
                 "prepared", transaction, entry.coordinator, entry.index, [read.to_wire() for read in entry.reads],
-                [[*place, packed] for place, packed in entry.values.items()],
+                [[*object_id, packed] for object_id, packed in entry.values.items()],
             ]
             for transaction, entry in self.prepared.items()
         ]  # fmt: skip
@@ -517,7 +524,7 @@ class ShardMachine:
         return _pieces(header, rows, small)
 
     def digest(self) -> str:
-        """A hash of the whole state. It is equal on replicas that applied the same entries."""
+        """Return a hash of the whole state. It is equal on replicas that have applied the same entries."""
         hasher = xxh3_64()
         for piece in self.snapshot():
             hasher.update(piece)
@@ -556,7 +563,7 @@ def _records(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any
 
 
 class Restorer:
-    """Rebuilds a machine from the pieces of :meth:`ShardMachine.snapshot`, in their order."""
+    """Rebuilds a shard's state machine from the chunks of :meth:`ShardMachine.snapshot`, added in order."""
 
     def __init__(self, shard: int, value_size_bytes_max: int) -> None:
         self._machine = ShardMachine(shard, value_size_bytes_max)
@@ -564,7 +571,10 @@ class Restorer:
         self._ended = False
 
     def add(self, piece: bytes) -> None:
-        """Raises ``Corrupt`` if this is no piece of the shard's snapshot, and ``NotSupported`` for another format."""
+        """Load the next chunk of the snapshot.
+
+        Raises ``Corrupt`` if it is not a chunk of this shard's snapshot, and ``NotSupported`` for another format.
+        """
         unpacker = msgpack.Unpacker(raw=False, strict_map_key=False, max_buffer_size=0)
         unpacker.feed(piece)
         try:
@@ -574,7 +584,7 @@ class Restorer:
             raise Corrupt(f"shard {self._machine.shard}: a snapshot cannot be read: {error}") from error
 
     def finish(self) -> ShardMachine:
-        """The machine. Raises ``Corrupt`` if pieces are missing."""
+        """Return the restored state machine. Raises ``Corrupt`` if chunks are missing."""
         if not self._ended:
             raise Corrupt(f"shard {self._machine.shard}: the snapshot ends early")
         self._machine.store.forget_history(self._machine.applied)
@@ -591,7 +601,7 @@ class Restorer:
                         f"{SNAPSHOT_FORMAT}: run the release that wrote it, on all nodes"
                     )
                 if shard != machine.shard:
-                    raise ValueError(f"it is of shard {shard}")
+                    raise ValueError(f"it belongs to shard {shard}")
                 machine.applied = applied
                 machine._sessions_dropped = sessions_dropped
             case ["rows", str(container), [*rows]]:
@@ -602,14 +612,14 @@ class Restorer:
                 machine._sessions[client] = _Session(OrderedDict((s, outcome) for s, outcome in outcomes), dropped)
             case ["prepared", str(transaction), int(coordinator), int(index), [*reads], [*values]]:
                 parsed = [read_from_wire(read) for read in reads]
-                places = {(container, key): packed for container, key, packed in values}
-                machine.locks.acquire(transaction, parsed, places)
-                machine.prepared[transaction] = Prepared(coordinator, index, parsed, places)
+                writes = {(container, key): packed for container, key, packed in values}
+                machine.locks.acquire(transaction, parsed, writes)
+                machine.prepared[transaction] = Prepared(coordinator, index, parsed, writes)
             case ["coordinated", str(transaction), [*shards], request, int(index), committed]:
                 machine.coordinated[transaction] = Coordinated(shards, request, index, committed)
             case ["end", int(records)]:
                 if records != self._records:
-                    raise ValueError(f"{self._records} of {records} records are there")
+                    raise ValueError(f"{self._records} of {records} records are present")
                 self._ended = True
             case _:
                 raise ValueError(f"unknown record {record!r:.100}")

@@ -1,8 +1,8 @@
-"""How the replicas of a shard's group move to where the ring wants them: one at a time. Pure.
+"""Plans the rebalancing of a shard: moves its replicas, one at a time, to its owners on the ring. It performs no I/O.
 
-The group's committed configuration is the authority on who holds a shard; the ring only says who should. A replica
-that comes is first a *learner*; when it has caught up it takes, in one change, the place of one that goes. So there are
-never fewer voters than before on the way, and never more than one copy more is being made for a shard.
+The Raft group's committed configuration determines which nodes hold a shard; the ring only determines which should. A
+new replica starts as a *learner*. Once it has caught up, a single configuration change swaps it for an outgoing voter.
+A move therefore never reduces the number of voters, and at most one new copy of a shard is being made at a time.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from gostore.cluster.view import View
 from gostore.consensus.configuration import Configuration
 
 KEPT: Final = (NodeState.OFFLINE, NodeState.CONNECTING, NodeState.DISCONNECTING)
-"""States of a voter that keeps its seat while the ring has no other node for it: it may come back."""
+"""The member states in which a voter stays in its group if the ring has no replacement, because it may return."""
 
 
 class Move(NamedTuple):
-    """A change of the members; ``comes``, ``goes``: whom it is about, for people."""
+    """One change of a shard's Raft configuration. ``comes`` and ``goes`` name the added and the removed node."""
 
     voters: tuple[str, ...]
     learners: tuple[str, ...]
@@ -28,26 +28,26 @@ class Move(NamedTuple):
 
 
 def plan(view: View, owners: tuple[str, ...], voters: Sequence[str]) -> tuple[str, ...]:
-    """Who should vote: the owners on the ring, and, where these are too few, those who may come back.
+    """Return the nodes that should vote in a shard: its ring owners, topped up with absent voters that may return.
 
-    A group of three of which one is down would gain nothing by becoming one of two: it needs two either way. ``owners``
-    are empty when the ring cannot be asked; then everybody stays.
+    A group of three with one node down would gain nothing by shrinking to two, because its quorum is two either way.
+    ``owners`` is empty if the placement failed; the current voters then stay.
     """
     if not owners:
         return tuple(voters)
-    places = view.rings[GLOBAL_RING].replicas - len(owners)
-    if places <= 0:
+    vacancies = view.rings[GLOBAL_RING].replicas - len(owners)
+    if vacancies <= 0:
         return owners
     kept = [
         name
         for name in voters
         if name not in owners and (member := view.members.get(name)) is not None and member.state in KEPT
     ]
-    return (*owners, *kept[:places])
+    return (*owners, *kept[:vacancies])
 
 
 def can_go_on(view: View, voters: Sequence[str]) -> bool:
-    """Whether a majority of these voters is alive. Without one, the group could never commit anything again."""
+    """Return whether a majority of these voters is alive. Without one, the group could never commit again."""
     alive = [name for name in voters if (member := view.members.get(name)) is not None and member.live]
     return 2 * len(alive) > len(voters)
 
@@ -59,9 +59,10 @@ def next_move(
     online: Sequence[str],
     caught_up: Callable[[str], bool],
 ) -> Move | None:
-    """The next change on the way to ``planned``, for the leader ``me``; None: arrived, or a learner is catching up.
+    """Return the next configuration change that the leader ``me`` should make to reach the voters ``planned``.
 
-    Of those who go, the ones that are down go first, and the leader last.
+    Returns None if no change is needed or a learner is still catching up. Among outgoing voters, those that are down
+    are removed first, and the leader last.
     """
     voters, learners = configuration.voters, configuration.learners
     missing = [name for name in planned if name not in voters]

@@ -1,19 +1,19 @@
-"""The versioned store of one shard: containers of sorted keys with packed values, and a short memory of the past.
+"""The multi-version (MVCC) store of one shard: containers of sorted keys with serialized values, and a short history.
 
-Every change carries the index of the log entry that made it; the version of an object is the index of its last change.
-What a change replaced is kept in one list per shard, oldest first, so that a transaction can go on reading the state of
-the index at which it began (a snapshot) while others commit. The list is bounded by :data:`HISTORY_CHANGES_MAX` and
-:data:`HISTORY_SIZE_BYTES_MAX`, or holds the changes of the newest entry alone: the state before that entry can always
-be read, and what it changed be told. A snapshot older than what is kept is refused with ``Conflict``, and its
-transaction begins again.
+Every change carries the index of the log entry that made it. The version of an object is the index of its last change.
+Overwritten values are kept in one list per shard, oldest first, so that a transaction can keep reading the state at the
+index at which it began (its snapshot) while others commit. :data:`HISTORY_CHANGES_MAX` and
+:data:`HISTORY_SIZE_BYTES_MAX` bound the list, but it always holds all changes of the newest entry. So the state before
+that entry can always be read, and its changes can be reported. Reading a snapshot that is older than the history raises
+``Conflict``, and the transaction restarts.
 
-A value is read at a snapshot by taking what the *first* change after the snapshot replaced, or, without such a change,
-what is there now. One exception keeps transactions across shards in real-time order: a change that was prepared at or
-before the snapshot, and decided after it, may already have been seen elsewhere when the snapshot was taken. Such a read
-is refused too.
+The value at a snapshot is the value that the *first* later change overwrote, or the current value if there is no such
+change. One exception keeps cross-shard transactions in real-time order. A change that was prepared at or before the
+snapshot and decided after it may already have been visible in another shard when the snapshot was taken, so such a read
+is rejected too.
 
-The same list serves watches (:meth:`Store.written`): a change made its object what the next
-change of that object replaced, or, without such a change, what is there now.
+The same list serves watches (:meth:`Store.written`). The value that a change wrote is the value that the next change of
+the object overwrote, or the current value if there is none.
 """
 
 from __future__ import annotations
@@ -28,19 +28,24 @@ from sortedcontainers import SortedDict
 from gostore.core.errors import Compacted, Conflict
 
 HISTORY_CHANGES_MAX = 4096
-"""Replaced values kept per shard. Larger: longer transactions find their snapshot; smaller: less memory."""
+"""The maximum overwritten values kept per shard. More allow longer transactions but use more memory."""
 
 HISTORY_SIZE_BYTES_MAX = 8 * 1024 * 1024
-"""Bytes of replaced values kept per shard."""
+"""The maximum total size of the overwritten values kept per shard."""
 
 
 class Stored(NamedTuple):
+    """The serialized value of an object, with its version: the log index of its last change."""
+
     version: int
     packed: bytes
 
 
 class Change(NamedTuple):
-    """At ``index`` the value ``previous`` (None: absent) was replaced; locked for it since ``prepared``."""
+    """An undo record: the log entry ``index`` overwrote the value ``previous`` (None if the object was absent).
+
+    ``prepared`` is the index at which the writing transaction locked the object, or ``index`` if it took no lock.
+    """
 
     index: int  # type: ignore[assignment]  # tuple.index is not missed here
     prepared: int
@@ -50,7 +55,7 @@ class Change(NamedTuple):
 
 
 class Written(NamedTuple):
-    """At ``index`` the object ``key`` became ``packed``; None: it was removed."""
+    """A change as reported to watches: at ``index``, the object ``key`` got the value ``packed`` (None if deleted)."""
 
     index: int  # type: ignore[assignment]  # tuple.index is not missed here
     key: str
@@ -58,13 +63,15 @@ class Written(NamedTuple):
 
 
 class Row(NamedTuple):
+    """One object in a scan or a snapshot: its key, version and serialized value."""
+
     key: str
     version: int
     packed: bytes
 
 
 class Store:
-    """Pure: every method is a function of the calls before it."""
+    """The in-memory, multi-version objects of one shard. It is deterministic and performs no I/O."""
 
     def __init__(self) -> None:
         self._containers: dict[str, SortedDict] = {}
@@ -73,19 +80,20 @@ class Store:
         self.floor = 0
         """The oldest index at which a snapshot can be read."""
         self.history_floor = 0
-        """Every change after this index is kept. Lower than ``floor`` when a container was dropped since."""
+        """The index after which every change is in the history. It is below ``floor`` if a container was dropped since.
+        """
         self.size_bytes = 0
-        """Of all keys and packed values that are current."""
+        """The total size of all current keys and serialized values."""
         self.objects = 0
         self.newest = 0
-        """Index of the latest change since this store was made; not part of the state."""
+        """The index of the latest change since this store was created. It is not part of the replicated state."""
 
     def current(self, container: str, key: str) -> Stored | None:
         entries = self._containers.get(container)
         return None if entries is None else entries.get(key)
 
     def version(self, container: str, key: str) -> int:
-        """0 when absent."""
+        """Return the current version of an object, or 0 if it does not exist."""
         stored = self.current(container, key)
         return 0 if stored is None else stored.version
 
@@ -93,25 +101,28 @@ class Store:
         return sorted(self._containers)
 
     def rows(self, container: str) -> list[Row]:
-        """All current objects of a container: a copy that later changes do not touch (values are shared)."""
+        """Return all current objects of a container, as a shallow copy that later changes do not affect."""
         entries = self._containers.get(container, {})
         return [Row(key, stored.version, stored.packed) for key, stored in entries.items()]
 
     def columns(self, container: str) -> tuple[list[str], list[Stored]]:
-        """As :meth:`rows`, the keys and what is under them apart, which takes a tenth of the time."""
+        """Return a container's keys and values as two parallel lists. This is ten times as fast as :meth:`rows`."""
         entries = self._containers.get(container, {})
         keys = list(entries)
         return keys, list(map(entries.__getitem__, keys))
 
     def load(self, container: str, rows: list[Row]) -> None:
-        """Put objects in place without history; for restoring."""
+        """Insert objects from a snapshot, without recording history."""
         entries = self._containers.setdefault(container, SortedDict())
         entries.update({row.key: Stored(row.version, row.packed) for row in rows})
         self.objects += len(rows)
         self.size_bytes += sum(_size(row.key, row.packed) for row in rows)
 
     def write(self, container: str, key: str, packed: bytes | None, index: int, prepared: int = 0) -> None:
-        """Replace an object (None removes it) at ``index``, once per object and index; indices never fall."""
+        """Replace an object, or delete it if ``packed`` is None, and record the old value in the history.
+
+        An object may be written only once per ``index``, and indices must never decrease.
+        """
         entries = self._containers.get(container)
         if entries is None:
             if packed is None:
@@ -131,16 +142,17 @@ class Store:
             self.objects += 1
             self.size_bytes += _size(key, packed)
         else:
-            dict.__setitem__(entries, key, Stored(index, packed))  # the order of the keys stays as it is
+            # Bypass the sorting, since the key order is unchanged.
+            dict.__setitem__(entries, key, Stored(index, packed))
             self.size_bytes += len(packed) - len(previous.packed)
         self.newest = index
         size = len(key) if previous is None else len(key) + len(previous.packed)
         self._remember(Change(index, prepared or index, container, key, previous), size)
 
     def drop(self, container: str, index: int) -> None:
-        """Remove a whole container; snapshots older than ``index`` are refused afterwards.
+        """Remove a whole container. Afterwards, snapshots older than ``index`` can no longer be read.
 
-        Writes in other containers are still reported, as their watches do not concern this one.
+        The history is kept, so watches of other containers are not affected.
         """
         for key, stored in self._containers.pop(container, {}).items():
             self.objects -= 1
@@ -160,7 +172,7 @@ class Store:
             oldest = changes[0]
             index = oldest.index
             if index == change.index:
-                break  # a watch that reads this entry when it is applied must find all of it
+                break  # Keep the newest entry whole: watches read it when it is applied.
             changes.popleft()
             size -= _change_size(oldest)
             self.history_floor = index
@@ -168,7 +180,7 @@ class Store:
         self._changes_size = size
 
     def read(self, container: str, key: str, at: int | None = None) -> Stored | None:
-        """The object now, or at the snapshot ``at``. Raises ``Conflict`` when that is not kept."""
+        """Return an object's current value, or its value at snapshot ``at``. Raises ``Conflict`` if that is gone."""
         stored = self.current(container, key)
         if at is None:
             return stored
@@ -176,7 +188,7 @@ class Store:
         if stored is not None and stored.version <= at:
             return stored
         first: Change | None = None
-        for change in reversed(self._changes):  # those since the snapshot: few, unless it is old
+        for change in reversed(self._changes):  # Only changes since the snapshot are visited: few, unless it is old.
             if change.index <= at:
                 break
             if change.key == key and change.container == container:
@@ -184,9 +196,9 @@ class Store:
         return stored if first is None else _replaced(first, at)
 
     def scan(self, container: str, start: str, end: str | None, at: int | None = None) -> Iterator[Row]:
-        """The objects with ``start <= key < end`` in key order, now or at a snapshot. Raises as :meth:`read`.
+        """Yield the objects with ``start <= key < end`` in key order, from the current state or the snapshot ``at``.
 
-        The store must not be changed while the iterator is in use.
+        Raises the same errors as :meth:`read`. The store must not be changed while the iterator is in use.
         """
         entries = self._containers.get(container) or SortedDict()
         keys: Iterator[str] = entries.irange(start, end, (True, False))
@@ -215,29 +227,30 @@ class Store:
         return stored
 
     def written(self, container: str, start: str, end: str | None, after: int) -> list[Written]:
-        """What became of the objects with ``start <= key < end`` after the index ``after``, in the order of the log.
+        """Return the changes to the objects with ``start <= key < end`` after the index ``after``, in log order.
 
-        Equal on all stores that keep it. The container was never dropped. Raises ``Compacted`` when not all is kept.
+        The result is the same on all replicas that still have this history. The container must not have been dropped.
+        Raises ``Compacted`` if part of the history is gone.
         """
         if after < self.history_floor:
             raise Compacted(
                 f"the changes after index {after} are no longer kept, only those after {self.history_floor}",
                 kept_after=self.history_floor,
             )
-        found: list[Written] = []
+        changes: list[Written] = []
         later: dict[str, Stored | None] = {}
         for change in reversed(self._changes):
             if change.index <= after:
                 break
             if change.container == container and start <= change.key and (end is None or change.key < end):
                 stored = later[change.key] if change.key in later else self.current(container, change.key)
-                found.append(Written(change.index, change.key, None if stored is None else stored.packed))
+                changes.append(Written(change.index, change.key, None if stored is None else stored.packed))
                 later[change.key] = change.previous
-        found.reverse()
-        return found
+        changes.reverse()
+        return changes
 
     def fingerprint(self, container: str, start: str, end: str | None) -> tuple[int, int]:
-        """(number of objects, greatest version) of a range; equal fingerprints mean that nothing changed."""
+        """Return (number of objects, highest version) of a key range. An equal fingerprint means it is unchanged."""
         entries = self._containers.get(container)
         if entries is None:
             return 0, 0
@@ -245,7 +258,7 @@ class Store:
         return len(versions), max(versions, default=0)
 
     def count(self, container: str, start: str, end: str | None) -> int:
-        """Objects in a range, without looking at each."""
+        """Return the number of objects in a key range, without iterating over them."""
         entries = self._containers.get(container)
         if entries is None:
             return 0

@@ -1,4 +1,4 @@
-"""One page of what several shards answered to a scan."""
+"""Merges the replies of several shards to a scan into one page of results."""
 
 from __future__ import annotations
 
@@ -12,26 +12,28 @@ from gostore.services.db.shard import SCAN_SIZE_BYTES_MAX
 
 
 def share_of(limit: int, shards: int) -> int:
-    """How many rows to ask each shard for, so that together they have about ``limit`` in front.
+    """Return how many rows to request from each shard, so that together they cover about the next ``limit`` keys.
 
-    Keys are spread by their hash: a shard has a binomial number of the next ``limit`` keys. Three deviations above its
-    mean make a short page rare; asking each for ``limit`` would read as many times too much as there are shards.
+    Keys are spread by their hash, so a shard's share of the next ``limit`` keys is binomially distributed. Requesting
+    three standard deviations above the mean makes a short page rare. Requesting ``limit`` from each shard would read
+    ``shards`` times too much.
     """
     mean = limit / shards
     return min(limit, math.ceil(mean + 3 * math.sqrt(mean)) + 1)
 
 
 def merge_pages(container: str, start: str, end: str | None, limit: int, answers: Mapping[int, Any]) -> Page:
-    """One page of the answers of several shards, each [rows of key, version, packed; whether there are more; index].
+    """Merge the shards' replies into one page in key order.
 
-    What was read of every shard ends where the page ends, and the ranges say so.
+    Each reply is [rows of (key, version, packed value), whether there are more, index]. The page's range reads record
+    that every shard was read up to the end of the page.
     """
     rows = sorted(
         (key, version, packed, shard) for shard, answer in answers.items() for key, version, packed in answer[0]
     )
-    # No shard that was cut short may be asked for more than it has told.
-    known = [answer[0][-1][0] for answer in answers.values() if answer[1]]
-    cut = min(known) if known else None
+    # The page must not extend past the last key of any truncated reply.
+    last_keys = [answer[0][-1][0] for answer in answers.values() if answer[1]]
+    cut = min(last_keys) if last_keys else None
     taken: list[tuple[str, int, bytes, int]] = []
     size = 0
     for row in rows:

@@ -1,25 +1,26 @@
-"""The replication policy ``raft``: the replicas of a shard are a consensus group.
+"""The default replication policy, ``raft``: the replicas of a shard form a Raft group.
 
 Theory of operation
 ===================
 
-A command is committed when a majority of the group has it on the medium, whatever the others
-believe (:mod:`gostore.consensus`). Reads at the leader are linearizable: a majority confirms that it still leads. So no
-view of the cluster is needed for safety: the view says who *should* hold the shard and who is to be asked first.
+A command is committed when a majority of the group has it on stable storage (:mod:`gostore.consensus`). Reads at the
+leader are linearizable, because a majority confirms that it still leads. Safety therefore does not depend on the
+membership view, which only determines which nodes *should* hold the shard and which to contact first.
 
-*A witness.* A follower that passes a read on to its leader says in which term it is. In a group of three, the two are
-that majority, so the read costs no round of heartbeats. Nodes of earlier releases neither say it nor look at it.
+*Forwarded reads.* A follower that forwards a read to its leader includes its term as a read confirmation. In a group of
+three, these two nodes are a majority, so the read needs no round of heartbeats. Nodes of earlier releases neither send
+nor use the confirmation.
 
-*Founding.* ``View.founders``, decided once with the first members, says with which voters each group begins. The first
-of them stands at once; no other node ever begins a group.
+*Bootstrap.* ``View.founders``, which is decided once when the first members go online, gives the initial voters of each
+group. The first of them starts an election immediately. No other node ever bootstraps a group.
 
-*Who leads* may be any voter; the others name it (``NotOwner``). A leader that is declared offline is
-replaced by the first online voter of the preference list, which stands at once. When all replicas are in their places,
-the leader hands over to the first owner of the ring, so that the leads are spread as the keys are.
+*Leadership.* Any voter may lead, and the others redirect to it (``NotOwner``). If the leader is declared offline, the
+first online voter in the preference list starts an election immediately. Once all replicas are where they belong, the
+leader transfers leadership to the first owner on the ring, so that leaders are spread as evenly as keys.
 
-*Moving.* The leader compares the group's configuration with the ring and moves one replica at a time (:mod:`.moves`);
-a node moves a few shards at a time. A replica that is no longer a member forgets its copy: it learns that from its own
-log, or, if it was away, from the leader.
+*Rebalancing.* The leader compares the group's configuration with the ring and moves one replica at a time
+(:mod:`gostore.services.db.moves`). A node moves only a few shards at once. A replica that is no longer a member deletes
+its copy. It learns of its removal from its own log or, if it was away, from the leader.
 """
 
 from __future__ import annotations
@@ -38,30 +39,32 @@ from gostore.services.db.moves import Move, can_go_on, next_move, plan
 from gostore.services.db.replication import Group, ShardStatus, declare
 
 GROUPS_FROM: Final = 1 << 17
-"""Number of the first shard's group in the node's log."""
+"""The group id of shard 0 in the node's write-ahead log. Shard n has this id plus n."""
 
 CHANGE_TIMEOUT_S: Final = 5.0
-"""Time for a change of the members to be committed."""
+"""The timeout in seconds for a change of a shard's Raft configuration to commit."""
 
 LOOK_S: Final = 0.1
-"""Pause between checks whether a learner, or the successor, has caught up."""
+"""The interval in seconds between checks whether a learner, or the next leader, has caught up."""
 
 PAUSE_S: Final = (0.1, 5.0)
-"""Pause after a move or a transfer that failed: from, doubling, to. A new view ends it."""
+"""The initial and maximum backoff in seconds after a failed replica move or leadership transfer. A new view ends it."""
 
 ASK_TIMEOUT_S: Final = 1.0
 ASK_PAUSE_S: Final = (0.5, 4.0)
-"""Pause between questions of a replica off the ring whether it is still a member: from, doubling, to. A new view ends
-it."""
+"""The initial and maximum backoff in seconds between a replica's queries whether it is still in its group.
+
+A replica makes these queries once it is no longer an owner on the ring. A new view ends the pause.
+"""
 
 GONE: Final = (NodeState.OFFLINE, NodeState.LEFT)
 
 witnessed: ContextVar[Call | None] = ContextVar("witnessed", default=None)
-"""A read that another node has passed on, with its testimony as ``data``."""
+"""The forwarded read that is being handled, whose ``data`` holds the forwarding follower's read confirmation."""
 
 
 class RaftReplication:
-    """One replica of a shard whose log is that of a Raft group."""
+    """The replication policy for one replica of a shard, which keeps the shard's log in a Raft group."""
 
     def __init__(self, shard: Group) -> None:
         self._shard = shard
@@ -71,17 +74,17 @@ class RaftReplication:
         self._group.on_change = self._on_change
         self._owners: tuple[str, ...] = ()
         self._leader: str | None = None  # the latest known leader
-        self._view: View | None = None  # the latest
+        self._view: View | None = None  # the latest view
         self._look = asyncio.Event()
         self._viewed = asyncio.Event()
-        self._served = 0  # the latest term in which the machine was told that it serves
+        self._served = 0  # The latest term in which the state machine was notified that this node leads.
         self._obstacle = ""
         self._clearing = self._retiring = False
 
     async def start(self) -> None:
         self._shard.env.tasks.start(self._place_forever(), name=f"db-place-{self._shard.shard}")
 
-    # the cluster
+    # Membership changes
 
     def on_view(self, view: View) -> None:
         self._owners = self._shard.owners(view)
@@ -94,17 +97,17 @@ class RaftReplication:
             online = (name for name in self._planned() if name in view.online)
             if next(online, None) == self._shard.name:
                 self._group.campaign()
-        self._meet_again(view)
+        self._notice_restarts(view)
         self._retire_if_former()
         self._look_if_leading()
 
-    def _meet_again(self, view: View) -> None:
-        """Members that have started again lack what was on its way to them."""
+    def _notice_restarts(self, view: View) -> None:
+        """Notify the Raft group, if this node leads, of members that restarted and lost the messages in flight."""
         before, self._view = self._view, view
         if self._group.role == LEADER:
-            lives = {} if before is None else {name: before.members[name].incarnation for name in before.online}
+            incarnations = {} if before is None else {name: before.members[name].incarnation for name in before.online}
             for name in view.online:
-                if lives.get(name) != view.members[name].incarnation:
+                if incarnations.get(name) != view.members[name].incarnation:
                     self._group.returned(name)
 
     def _begin(self, view: View) -> None:
@@ -147,18 +150,18 @@ class RaftReplication:
                 replicas=[self._shard.name, *(n for n in raft.configuration.voters if n != self._shard.name)],
             )  # fmt: skip
 
-    # requests
+    # Requests
 
     @property
     def primary(self) -> str | None:
-        """The leader as far as this replica knows, unless the view says that it has left."""
+        """The leader known to this replica, or None if there is none or the view shows it as offline or removed."""
         leader = self._group.leader
         return None if leader is None or self._is_gone(self._shard.view(), leader) else leader
 
     def _refer(self, error: NotOwner) -> NotOwner:
-        """A request for the leader came to this replica.
+        """Wake the Raft group and return ``error``, after a request for the leader reached this follower.
 
-        Its group may be quiet although the leader has failed: check it.
+        The group may be quiescent although its leader has failed.
         """
         self._group.leave_quiet()
         return error
@@ -171,16 +174,16 @@ class RaftReplication:
             raise self._refer(error) from None
 
     async def propose_all(self, payloads: Sequence[bytes], deadline_s: float) -> list[Any]:
-        """Propose several commands; see :meth:`Group.propose_all`."""
+        """Propose several commands and return the outcome or error of each; see :meth:`Group.propose_all`."""
         try:
-            told = await self._group.propose_all(payloads, deadline_s)
+            outcomes = await self._group.propose_all(payloads, deadline_s)
         except NotOwner as error:
             error.details["owner"] = self.primary
             raise self._refer(error) from None
-        for one in told:
-            if isinstance(one, NotOwner):
-                one.details["owner"] = self.primary
-        return told
+        for outcome in outcomes:
+            if isinstance(outcome, NotOwner):
+                outcome.details["owner"] = self.primary
+        return outcomes
 
     async def read_barrier(self, deadline_s: float) -> None:
         if self._group.role != LEADER:
@@ -191,7 +194,7 @@ class RaftReplication:
 
     def _has_witness(self) -> bool:
         call = witnessed.get()
-        # Other work may inherit the variable, but a testimony says nothing about a read that began after it.
+        # Other tasks may inherit the variable, but a confirmation is not valid for a read that began after it.
         if call is None or call is not current_call.get() or call.finished:
             return False
         return self._group.is_confirmed_by(call.source, call.data)
@@ -200,14 +203,15 @@ class RaftReplication:
         if message == ["members"]:
             raft = self._group
             if raft.serves and raft.settled:
-                # A deposed leader does not know new members.
+                # Confirm the leadership, because a deposed leader does not know of new members.
                 await raft.read_barrier(self._now_s() + ASK_TIMEOUT_S)
-            if not (raft.serves and raft.settled):  # also if a change has begun meanwhile, which may never be committed
+            # Check again: a change may have begun meanwhile and may never commit.
+            if not (raft.serves and raft.settled):
                 return Reply([raft.leader, 0, []])
             return Reply([raft.leader, raft.term, list(raft.configuration.members)])
         raise BadRequest(f"shard {self._shard.shard}: not a message of raft: {message!r:.100}")
 
-    # moving replicas
+    # Moving replicas
 
     def _look_if_leading(self) -> None:
         if self._group.role == LEADER:
@@ -229,7 +233,7 @@ class RaftReplication:
                 self._look.set()
 
     async def _pause(self, pause_s: float) -> None:
-        """Wait until something changes, or for this pause."""
+        """Wait for about ``pause_s`` seconds, or until the view or the group changes."""
         self._look.clear()
         try:
             async with asyncio.timeout(pause_s * self._shard.env.rng.uniform(0.5, 1.0)):
@@ -238,7 +242,7 @@ class RaftReplication:
             pass
 
     async def _place(self) -> bool:
-        """Make one step towards the replicas that the ring wants, if this node leads. Returns whether to continue."""
+        """Take one step towards the ring's placement of the shard, if this node leads. Return whether to continue."""
         raft, first = self._group, self._successor()
         if self._move() is None and (first is None or not raft.caught_up(first)):
             if first is None and not (raft.serves and raft.configuration.learners):
@@ -246,7 +250,7 @@ class RaftReplication:
             await self._pause(LOOK_S)
             return True
         async with self._shard.moves:
-            # Plan again: this shard may have waited for its turn.
+            # Plan again, because the state may have changed while this shard waited for the semaphore.
             move = self._move()
             if move is not None:
                 await raft.change(move.voters, move.learners, self._now_s() + CHANGE_TIMEOUT_S)
@@ -263,7 +267,10 @@ class RaftReplication:
         return move if move is not None and can_go_on(view, move.voters) else None
 
     def _successor(self) -> str | None:
-        """The first owner, if it should take over the leadership: the members are right, and it is another node."""
+        """Return the shard's first owner if the leadership should be transferred to it now, else None.
+
+        That requires a stable configuration without learners, in which the owner is another online voter.
+        """
         raft = self._group
         if not (raft.serves and raft.settled) or raft.configuration.learners:
             return None
@@ -274,12 +281,12 @@ class RaftReplication:
     def _now_s(self) -> float:
         return asyncio.get_running_loop().time()
 
-    # leaving
+    # Deleting a removed replica
 
     def _holds(self) -> bool:
-        """Whether this node has a copy or regards itself as a member.
+        """Return whether this node has a copy of the shard or regards itself as a member of its group.
 
-        A founder may be replaced before it has any entry.
+        An initial member may be replaced before it has any log entry.
         """
         raft = self._group
         return raft.begun and (raft.last.index > 0 or self._shard.name in raft.configuration.members)
@@ -296,7 +303,7 @@ class RaftReplication:
             self._clearing = False
 
     def _is_former(self) -> bool:
-        """Whether this node has a copy but is off the ring, and does not lead."""
+        """Return whether this node has a copy of the shard but is neither an owner on the ring nor the leader."""
         return self._shard.name not in self._owners and self._group.role != LEADER and self._holds()
 
     def _retire_if_former(self) -> None:
@@ -305,7 +312,10 @@ class RaftReplication:
             self._shard.env.tasks.start(self._retire(), name=f"db-retire-{self._shard.shard}")
 
     async def _retire(self) -> None:
-        """Ask until the copy is deleted or the node is a member again. It may have been removed while it was away."""
+        """Poll the owners whether this replica was removed while it was away, and delete its copy if so.
+
+        Polling ends when the copy is deleted, or the node is an owner or the leader again.
+        """
         pause_s = ASK_PAUSE_S[0]
         try:
             while self._is_former():
@@ -325,9 +335,9 @@ class RaftReplication:
             self._retiring = False
 
     async def _dismissed(self, name: str) -> bool:
-        """Whether another node leads a committed configuration without this node.
+        """Ask the node ``name``, and return whether it leads a committed configuration that excludes this node.
 
-        Its term may be lower than the one here, because a replica that is no member has terms of its own.
+        Its term may be lower than the local one, because a removed replica advances its own term independently.
         """
         raft, last = self._group, self._group.last
         try:
@@ -338,10 +348,10 @@ class RaftReplication:
         match reply.value:
             case [_, int(), [*members]]:
                 return raft.last == last and bool(members) and self._shard.name not in members
-        self._shard.env.log.warning("%s answers what is no list of members: %.100r", name, reply.value)
+        self._shard.env.log.warning("%s sent a reply that is not a list of members: %.100r", name, reply.value)
         return False
 
-    # for views and other parts of the node
+    # Status for the live view and other parts of the node
 
     @property
     def role(self) -> str:
@@ -353,7 +363,7 @@ class RaftReplication:
         return "backup" if raft.applied or self._holds() else "idle"
 
     def _behind(self, voters: Sequence[str]) -> list[str]:
-        """Online replicas that still have to receive what was written while they were away."""
+        """Return the online voters that have not yet caught up on the entries written while they were away."""
         online = self._shard.view().online
         return [
             name for name in voters if name != self._shard.name and name in online and not self._group.up_to_date(name)

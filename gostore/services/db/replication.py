@@ -1,10 +1,10 @@
-"""The slot ``replication``: how the replicas of one shard come to hold the same log.
+"""The policy slot ``replication``: the interface of the protocol that keeps the logs of a shard's replicas equal.
 
-A policy is built once per shard and node and is given a :class:`Group`: everything it may touch. It orders payloads,
-makes them durable and replicates them; what is *committed* it hands to the state machine, in order, once. It decides
-who may write and who may read. The layers above do not depend on how: transactions, sessions and two-phase commit
-are commands in the log, so that the lessons ``primary_backup`` and ``quorum`` take the place of ``raft`` without
-touching them.
+A policy is instantiated once per shard and node, and accesses the node only through a :class:`Group`. It orders
+payloads, makes them durable and replicates them. It passes *committed* payloads to the state machine in order and
+exactly once, and it decides which replicas may serve reads and writes. The layers above are independent of the policy:
+transactions, sessions and two-phase commit are commands in the log. The teaching policies ``primary_backup`` and
+``quorum`` can therefore replace ``raft`` without any change to them.
 """
 
 from __future__ import annotations
@@ -26,24 +26,23 @@ from gostore.storage.wal import Wal
 
 
 class StateMachine(group.StateMachine, Protocol):
-    """What the log is for, of a shard: the state machine of a group, and one thing more."""
+    """The state machine of a shard as its replication policy sees it: that of a Raft group, plus :meth:`serving`."""
 
     def serving(self) -> None:
-        """This node has just become the one that serves the shard, with everything applied."""
+        """Notify the state machine that this node now serves the shard and has applied all committed entries."""
         ...
 
 
 @dataclass(slots=True)
 class Group:
-    """One shard at one node, as its replication policy sees it.
+    """The context that a replication policy receives for one shard on one node.
 
-    ``send(to, message, data, timeout_s)`` reaches :meth:`Replication.handle` of the same shard at another node.
-    ``view()`` is this node's view of the cluster, ``owners(view)`` the shard's preference list in it.
-    ``groups``: the consensus groups of the node. ``moves``: held while the members of a shard change; it bounds how
-    many do at a time. ``read_quorum``, ``write_quorum``: replicas that answer a read and sync a write, in ``quorum``.
-    ``incarnation``: of this node, in which it was never before.
-    ``compaction``: when the log is replaced by a snapshot, in ``raft``. ``on_leader``: called with the name of a new
-    leader.
+    ``send(to, message, data, timeout_s)`` calls :meth:`Replication.handle` of the same shard on another node.
+    ``view()`` returns this node's membership view, and ``owners(view)`` the shard's preference list in it. ``groups``
+    holds the node's Raft groups. The semaphore ``moves`` is held while a shard's members change, and limits how many
+    shards do so at once. ``read_quorum`` and ``write_quorum`` are R and W of the policy ``quorum``. ``incarnation`` is
+    unique to this run of the node. ``compaction`` determines when ``raft`` replaces the log with a snapshot.
+    ``on_leader`` is called with the name of a new leader.
     """
 
     env: Env
@@ -65,10 +64,10 @@ class Group:
 
 @dataclass(slots=True)
 class ShardStatus:
-    """For the live view, statistics and tests.
+    """The status of one replica of a shard, for the live view, statistics and tests.
 
-    ``settled``: the members are exactly the planned replicas, and up to date. ``generation``: grows with every new
-    leader; the term of ``raft``.
+    ``settled`` means that the members are exactly the planned replicas and are up to date. ``generation`` increases
+    with every new leader; with ``raft`` it is the term.
     """
 
     shard: int
@@ -98,42 +97,43 @@ class ShardStatus:
 
 
 class Replication(Protocol):
-    """Slot ``replication``."""
+    """The interface that a replication policy implements for one replica of a shard (the slot ``replication``)."""
 
     def __init__(self, group: Group) -> None: ...
 
     async def start(self) -> None:
-        """The journal has been replayed; the view may still be empty."""
+        """Start the replica. Its log has already been replayed, but the membership view may still be empty."""
         ...
 
     def on_view(self, view: View) -> None:
-        """The cluster changed."""
+        """React to a new membership view."""
         ...
 
     async def propose(self, payload: bytes, deadline_s: float) -> Any:
-        """Order, replicate, commit and apply one command; returns its outcome.
+        """Order, replicate, commit and apply one command, and return its outcome.
 
-        Raises ``NotOwner`` (``details["owner"]``: who may be asked) and ``Unavailable``, both definite unless they
-        say otherwise; ``Timeout`` (indefinite: it may still be applied) after ``deadline_s`` (loop time).
+        Raises ``NotOwner`` (``details["owner"]`` names the node to try instead) or ``Unavailable``, both definite
+        unless marked otherwise. Raises ``Timeout`` after ``deadline_s``, in event-loop time. A timeout is indefinite:
+        the command may still be applied.
         """
         ...
 
     async def read_barrier(self, deadline_s: float) -> None:
-        """Return when this node's state may be read. Raises as :meth:`propose`."""
+        """Wait until this replica's state is current enough to be read. Raises the same errors as :meth:`propose`."""
         ...
 
     async def handle(self, source: str, message: list[Any], data: bytes) -> Reply:
-        """A message of the policy itself, from another replica."""
+        """Handle a message that the same policy on another replica has sent, and return the reply."""
         ...
 
     @property
     def role(self) -> str:
-        """idle (holds nothing), backup, recovering (about to serve) or primary (serves)."""
+        """This replica's role: idle (holds nothing), backup, recovering (about to serve) or primary (serving)."""
         ...
 
     @property
     def primary(self) -> str | None:
-        """Who serves the shard, as far as is known here."""
+        """The node that serves the shard, as far as this replica knows, or None."""
         ...
 
     def status(self) -> ShardStatus: ...
@@ -146,7 +146,10 @@ T = TypeVar("T")
 
 
 async def together(env: Env, name: str, coroutines: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
-    """Run coroutines, which must not raise, as tasks of the node; their results in order. Cancelled as one."""
+    """Run coroutines concurrently as tasks of the node, and return their results in order.
+
+    The coroutines must not raise. Cancelling the caller cancels all of them.
+    """
     tasks = [env.tasks.start(coroutine, name=name) for coroutine in coroutines]
     try:
         results: list[T] = await asyncio.gather(*tasks)
@@ -157,7 +160,7 @@ async def together(env: Env, name: str, coroutines: Iterable[Coroutine[Any, Any,
 
 
 def check_replication(cls: type) -> None:
-    """The conformance test that needs no cluster: the right methods are coroutines, the others are not."""
+    """Check that a replication policy uses ``async def`` for exactly the right methods. Raises ``PolicyError``."""
     for name in METHODS:
         asynchronous = inspect.iscoroutinefunction(getattr(cls, name))
         if asynchronous != inspect.iscoroutinefunction(getattr(Replication, name)):
@@ -165,6 +168,7 @@ def check_replication(cls: type) -> None:
 
 
 def declare(default: type) -> Slot:
+    """Declare the policy slot ``replication`` with this default class."""
     return declare_slot(
         Slot("replication", default, METHODS, check_replication, "how the replicas of a shard hold the same log")
     )

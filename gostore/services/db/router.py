@@ -1,8 +1,8 @@
-"""From any node to the leader of a shard, with retries while the cluster changes.
+"""Routes requests from any node to the leader of a shard, with retries while the cluster changes.
 
-Who serves a shard need not be the first on the ring: a replica that does not lead names the leader that it
-knows (``NotOwner``), and the router remembers which one answered last. When none of them answers, it asks the owners in
-turn.
+A shard's leader need not be its first owner on the ring. A replica that does not lead replies with the leader that it
+knows (``NotOwner``), and the router caches the node that answered last. If neither answers, the router tries the owners
+in turn.
 """
 
 from __future__ import annotations
@@ -27,35 +27,40 @@ from gostore.services.db.replication import together
 T = TypeVar("T")
 
 ATTEMPT_S: Final = (1.0, 4.0)
-"""For one attempt at a leader that may be dead: from, doubling, to. It waits in vain at most so long; an attempt that
-was only slow costs nothing but a message, because requests carry their ids."""
+"""The initial and maximum timeout in seconds of one attempt at a leader that may be dead. It doubles per attempt.
+
+Retrying an attempt that was only slow costs just a message, because request ids prevent duplicate execution.
+"""
 
 PAUSE_S: Final = (0.01, 0.25)
-"""After an attempt that failed: from, doubling, to; a new view ends it."""
+"""The initial and maximum pause in seconds after a failed attempt (exponential backoff). A new view ends it."""
 
 HOPS_MAX: Final = 3
-"""So many hints of one request are followed at once; after that there is a pause, as leads may be changing."""
+"""The redirects of one request that are followed immediately. Later ones wait, as the leadership may be changing."""
 
 MARGIN: Final = (0.1, 0.2)
-"""Of the time that a caller waits, this share, and at most so many seconds, are left for the answer to reach it: a
-definite error that comes too late is a timeout to the caller, and indefinite."""
+"""The part of a caller's remaining time that is reserved for the reply to reach it: (fraction, maximum seconds).
+
+A definite error that arrives too late looks to the caller like a timeout, which is indefinite.
+"""
 
 RETRIED: Final = (NotOwner, Fenced, Unreachable, Unavailable, Timeout, Forgotten, UnknownService)
-"""What another attempt may cure. A node that was started again without its data serves nothing until it has joined."""
+"""The errors that are retried. ``UnknownService`` comes from a node that lost its data and has not yet rejoined."""
 
 WITNESSED: Final = ("get", "scan")
-"""Functions whose requests carry a testimony (see :mod:`.raft`)."""
+"""The shard functions whose requests carry a follower's read confirmation (see :mod:`gostore.services.db.raft`)."""
 
 
 def answer_by(deadline_s: float, now_s: float) -> float:
-    """When to give up what a caller waits for until ``deadline_s``; loop times."""
+    """Return the event-loop time by which to give up, so that the reply reaches the caller before ``deadline_s``."""
     return deadline_s - min(MARGIN[0] * max(deadline_s - now_s, 0.0), MARGIN[1])
 
 
 class Router:
-    """``candidates(shard)``: whom to ask, in order. ``serve``: the shard at this very node.
+    """Sends requests to shard leaders, following redirects and retrying until a deadline.
 
-    ``testimony(shard)``: what the replica here says along with a read.
+    ``candidates(shard)`` returns the nodes to try, in order. ``serve`` handles a request on this node.
+    ``testimony(shard)`` returns the local replica's read confirmation, which is sent along with a read.
     """
 
     def __init__(
@@ -71,18 +76,23 @@ class Router:
         self._candidates = candidates
         self._serve = serve
         self._testimony = testimony
-        self._leaders: dict[int, str] = {}  # one per shard
+        self._leaders: dict[int, str] = {}  # The cached leader of each shard.
         self._changed = asyncio.Event()
         self._asked: dict[int, dict[asyncio.Timeout, str]] = {}
-        """Shard -> the time limits of requests that are under way to other nodes, and to which."""
+        """For each shard, the timeouts of the requests in flight to other nodes, with the node that each was sent to.
+        """
         self.retries = 0
 
     def leader(self, shard: int) -> str | None:
-        """Who answered last, as far as it is remembered."""
+        """Return the cached leader of a shard, or None if none is cached."""
         return self._leaders.get(shard)
 
     def deadline(self, timeout_s: float | None) -> float:
-        """Loop time: after ``timeout_s``, or that of the request being handled, or the configured one."""
+        """Return a request's deadline in event-loop time.
+
+        It is ``timeout_s`` from now if that is given. Otherwise it follows from the deadline of the call being handled,
+        or else from the configured timeout.
+        """
         now_s = self._loop.time()
         if timeout_s is not None:
             return now_s + timeout_s
@@ -92,38 +102,38 @@ class Router:
         return now_s + self._endpoint.config.timeout_s
 
     def on_view(self) -> None:
-        """The cluster changed: waiting requests try again, beginning with the owners of the new view."""
+        """React to a new membership view: clear the cached leaders and wake the requests that wait to be retried."""
         self._leaders.clear()
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 
     def on_leader(self, shard: int, name: str) -> None:
-        """A shard has this leader now. What waits for a former one goes to it at once."""
+        """Record a shard's new leader, and retry the requests in flight to other nodes there immediately."""
         self._leaders[shard] = name
-        for limit, asked in list(self._asked.get(shard, {}).items()):
-            if asked != name and not limit.expired():
+        for limit, target in list(self._asked.get(shard, {}).items()):
+            if target != name and not limit.expired():
                 limit.reschedule(self._loop.time())
 
     def call(self, shard: int, function: str, args: list[Any], deadline_s: float) -> Awaitable[Any]:
-        """The answer of the shard's leader. For functions that may run twice."""
+        """Call an idempotent function on a shard's leader, with retries, and return its reply."""
         return self.call_again(shard, function, lambda repeated: args, deadline_s)
 
     async def read(self, shard: int, function: str, args: list[Any], deadline_s: float) -> Any:
-        """As :meth:`call`, for what has no effect: a failure is always definite."""
+        """Call a read-only function on a shard's leader, like :meth:`call`. A failure is always definite."""
         try:
             return await self.call(shard, function, args, deadline_s)
         except Timeout as error:
             raise Unavailable(f"shard {shard} cannot be read: {error.details.get('why', error.message)}") from None
 
     async def read_stale(self, shard: int, args: list[Any], deadline_s: float) -> Any:
-        """What some replica has applied: the one at this node, if it has one. A failure is always definite."""
+        """Read possibly stale data from any replica, preferably the local one. A failure is always definite."""
         try:
             return await self._serve(shard, "stale", args, deadline_s)
         except NotOwner:
             return await self.read(shard, "stale", args, deadline_s)
 
     async def each(self, shards: Iterable[T], run: Callable[[T], Awaitable[Any]]) -> list[Any]:
-        """The results of ``run(shard)``, run at the same time; raises the first error."""
+        """Call ``run(shard)`` concurrently for all ``shards``. Return the results in order or raise the first error."""
 
         async def guarded(shard: T) -> Any:
             try:
@@ -138,11 +148,12 @@ class Router:
         return answers
 
     async def call_again(self, shard: int, function: str, args: Callable[[bool], list[Any]], deadline_s: float) -> Any:
-        """As :meth:`call`; ``args(repeated)`` is told whether an attempt before may have had its effect.
+        """Call a function on a shard's leader with retries, building the arguments for each attempt.
 
-        Raises what the leader raised. When no leader answered in time: ``Timeout`` (indefinite) if an attempt may
-        have had its effect, else ``Unavailable`` (definite). Nothing begins after the deadline, wherever the leader is:
-        the caller may have asked another node since, and the shard may have forgotten that.
+        ``args(repeated)`` receives whether an earlier attempt may have taken effect. The leader's errors are
+        propagated. If no leader answers in time, this raises ``Timeout`` (indefinite) if an attempt may have taken
+        effect, and ``Unavailable`` (definite) otherwise. No attempt starts after the deadline, even on this node: the
+        caller may have retried through another node, and the shard may have forgotten that retry.
         """
         if self._loop.time() >= deadline_s:
             raise Unavailable(f"shard {shard} ({function}) was not asked: the time for this request is over")
@@ -159,7 +170,7 @@ class Router:
                     answer = await self._serve(shard, function, args(repeated), deadline_s)
                 else:
                     answer = await self._ask(name, shard, function, args(repeated), deadline_s, attempt_s)
-                if function != "stale":  # which any replica answers
+                if function != "stale":  # Any replica answers a stale read.
                     self._leaders[shard] = name
                 return answer
             except RETRIED as error:
@@ -183,7 +194,7 @@ class Router:
         raise Unavailable(f"{where} cannot be served: {last.message}")
 
     def _choose(self, shard: int, turn: int) -> str | None:
-        """Who answered last or was named; without such a one the candidates, one after the other."""
+        """Return the node to try next: the cached leader if there is one, else the candidates in turn."""
         known = self._leaders.get(shard)
         if known is not None:
             return known
@@ -191,9 +202,9 @@ class Router:
         return candidates[turn % len(candidates)] if candidates else None
 
     def _follow(self, shard: int, name: str | None, error: GoStoreError) -> bool:
-        """Forget the node that failed. Returns whether the error names another one."""
+        """Evict the failed node from the leader cache and follow any redirect. Return whether a leader is cached."""
         if self._leaders.get(shard) == name:
-            self._leaders.pop(shard, None)  # there is none if no node could be asked
+            self._leaders.pop(shard, None)  # The entry is absent if there was no node to try.
         owner = error.details.get("owner") if isinstance(error, NotOwner) else None
         if isinstance(owner, str) and owner != name:
             self._leaders[shard] = owner
@@ -204,18 +215,18 @@ class Router:
     ) -> Any:
         timeout_s = min(deadline_s - self._loop.time(), attempt_s)
         data = self._testimony(shard) if function in WITNESSED else b""
-        asked = self._asked.setdefault(shard, {})
+        in_flight = self._asked.setdefault(shard, {})
         limit = asyncio.timeout(None)
         try:
             async with limit:
-                asked[limit] = name
+                in_flight[limit] = name
                 reply = await self._endpoint.call(
                     name, "db", "shard", shard, function, args, data=data, timeout_s=timeout_s
                 )
         except TimeoutError:
             raise Timeout(f"{name} leads shard {shard} no longer, and has not answered") from None
         finally:
-            del asked[limit]
+            del in_flight[limit]
         return reply.value
 
     async def _pause(self, pause_s: float, deadline_s: float) -> None:

@@ -1,4 +1,4 @@
-"""The service ``db``: every node takes every call and passes it to the shard's leader."""
+"""The remote functions of the database service. Any node accepts any call and forwards it to the shard's leader."""
 
 from __future__ import annotations
 
@@ -34,28 +34,28 @@ from gostore.storage.wal import Wal
 from gostore.usercode.loader import load_policy
 
 BLOCK_PAUSE_S: Final = (0.002, 0.2)
-"""Pause before a transaction block runs again after a conflict: from, doubling, to."""
+"""The initial and maximum backoff in seconds before a transaction block is retried after a conflict."""
 
 DESCRIBE_TIMEOUT_S: Final = 1.0
 
 MOVES_MAX: Final = 2
-"""Shards whose members one node changes at the same time. More: a new node is ready sooner; fewer: less disturbance."""
+"""The maximum shards that one node rebalances at once. More fill a new node sooner but disturb requests more."""
 
 POLICIES: Final[dict[str, type]] = {"raft": RaftReplication, "primary_backup": PrimaryBackup, "quorum": Quorum}
-"""The default, and two policies for lessons."""
+"""The built-in replication policies by name: the default, ``raft``, and two for teaching."""
 
 FILES: Final = ("fs", "fs.intents")
-"""Containers of the service fs. Clients may read them. Writing into them or dropping them would lose all files."""
+"""The containers of the file service. Clients may only read them, as writing or dropping them would lose all files."""
 
 LOGS_FROM: Final = {"raft": GROUPS_FROM, "primary_backup": GROUPS_FROM, "quorum": QUORUM_FROM}
-"""Policy -> the number of its first shard in the node's log."""
+"""For each replication policy, the group id of its first shard in the node's write-ahead log."""
 
 FORMER_GROUPS: Final = range(1, 1025)
-"""The shards of ``primary_backup`` in the log of an earlier release: see :mod:`gostore.recovery.former`."""
+"""The log group ids that earlier releases used for ``primary_backup`` shards; see :mod:`gostore.recovery.former`."""
 
 
 class Cluster(Protocol):
-    """What db needs of the membership service."""
+    """The interface of the membership service that the database depends on."""
 
     @property
     def view(self) -> View: ...
@@ -66,11 +66,13 @@ class Cluster(Protocol):
 
 @service("db")
 class DbService:
-    """Register it at the endpoint. ``database`` is the key-value interface for services of the same node.
+    """The database service of one node, which hosts its shard replicas and serves requests from clients and nodes.
 
-    Opening replays what the log holds; that needs no cluster. Raises ``Corrupt`` when it cannot be replayed,
-    ``ConfigError`` when another policy wrote it or ``saved``, the last view of the cluster that this node had, has
-    another number of shards, and ``PolicyError`` for a policy in the slot ``replication`` that does not fit.
+    Register it with the endpoint. ``database`` is the key-value interface for other services on the same node.
+
+    The constructor replays the log, which needs no cluster. It raises ``Corrupt`` if the log cannot be replayed, and
+    ``PolicyError`` for an invalid class in the slot ``replication``. It raises ``ConfigError`` if another policy wrote
+    the log, or if ``saved``, this node's last membership view, has a different number of shards.
     """
 
     def __init__(
@@ -91,19 +93,19 @@ class DbService:
         self._groups = groups
         self._unwatch: Any = None
         self._complained = 0
-        """The epoch of a ring that cannot be used, because its placement raises errors."""
+        """The last epoch for which a failing placement was reported, or 0."""
         self._started = False
         self._fits = True
-        """Whether this node divides the keys in the same way as its cluster."""
+        """Whether this node is configured with the same number of shards as its cluster."""
         self._memory = Memory(env, self._tell_memory)
         self._pins = Pins()
         self._cuts = 0
         policy = policy_of(config, env)
         self._all_serve = issubclass(policy, Quorum)
-        """Whether each replica takes reads and writes, so that there are no leaders."""
+        """Whether the replication policy is leaderless, so that every replica serves reads and writes."""
         self._router = Router(endpoint, self._candidates, self._serve, self._testimony)
         self.database = Database(env, self._router, config.db, f"{env.name}.{endpoint.incarnation}")
-        world = ShardContext(
+        context = ShardContext(
             env=env,
             wal=wal,
             groups=groups,
@@ -121,34 +123,36 @@ class DbService:
             pins=self._pins,
         )
         self._check_disk(wal, config)
-        self._shards = [Shard(world, number) for number in range(config.db.shards)]
+        self._shards = [Shard(context, number) for number in range(config.db.shards)]
         self._polls = Polls(env, self._shards, self._ask_shard)
 
     async def _ask_shard(self, node: str, number: int, function: str, args: list[Any], timeout_s: float) -> Any:
-        """The replica of a shard at this node, whoever leads the shard."""
+        """Call a function on the given node's replica of a shard, whether or not that node leads the shard."""
         return (await self._endpoint.call(node, "db", "shard", number, function, args, timeout_s=timeout_s)).value
 
     def _check_disk(self, wal: Wal, config: NodeConfig) -> None:
-        """Raises ``ConfigError`` if another policy wrote the log: with this one, the database would look empty."""
-        mine = config.db.replication
-        former = any(holds(wal, group) for group in wal.groups() if group in FORMER_GROUPS)
-        if former and mine == "primary_backup":
+        """Raise ``ConfigError`` if another replication policy wrote the log, since the database would look empty."""
+        configured = config.db.replication
+        legacy = any(holds(wal, group) for group in wal.groups() if group in FORMER_GROUPS)
+        if legacy and configured == "primary_backup":
             raise ConfigError(
                 f"the data of {self._env.name} were written by primary_backup of an earlier release: stop all nodes, "
                 "run `python -m gostore.recovery.former NAME=DATA_DIR ...` with the directories of all, and start again"
             )
-        wrote = "primary_backup" if former else None
+        written_by = "primary_backup" if legacy else None
         for name, first in LOGS_FROM.items():
-            if first != LOGS_FROM[mine] and any(wal.last_index(first + shard) for shard in range(config.db.shards)):
-                wrote = wrote or name
-        if wrote is not None:
+            if first != LOGS_FROM[configured] and any(
+                wal.last_index(first + shard) for shard in range(config.db.shards)
+            ):
+                written_by = written_by or name
+        if written_by is not None:
             raise ConfigError(
-                f"db.replication = {mine!r}: the data of {self._env.name} were written by {wrote!r}; set that, or "
-                "start with an empty data_dir"
+                f"db.replication = {configured!r}: the data of {self._env.name} were written by {written_by!r}; "
+                "set that, or start with an empty data_dir"
             )
 
     async def start(self) -> None:
-        """Take part: from now on, this node serves the shards that the view assigns to it."""
+        """Start serving the shards that the membership view assigns to this node."""
         for shard in self._shards:
             await shard.start()
         self._started = True
@@ -158,7 +162,7 @@ class DbService:
         self._on_view(self._cls.view)
 
     async def stop(self) -> None:
-        """Stop taking part. The tasks belong to the node and end with it."""
+        """Stop serving shards. The background tasks belong to the node, which cancels them."""
         self._started = False
         self._pins.stop()
         self._polls.end()
@@ -169,11 +173,11 @@ class DbService:
         """Answer all watches with the changes so far, because this node is about to stop."""
         self._polls.end()
 
-    # the cluster
+    # Membership changes
 
     def _on_view(self, view: View) -> None:
         if wrong := wrong_shards(view, len(self._shards)):
-            # From here on, serve nothing and ask no other node: keys would be looked for in the wrong shards.
+            # Stop serving and forwarding requests, because keys would be looked up in the wrong shards.
             self._fits = self._started = False
             self._env.fatal(wrong)
             return
@@ -185,25 +189,25 @@ class DbService:
         try:
             return view.ring().owners(shard_key(shard))
         except PolicyError as error:
-            if self._complained != view.epoch:  # it is asked repeatedly; one message for each ring is sufficient
+            if self._complained != view.epoch:  # This is called repeatedly, so report only once per epoch.
                 self._complained = view.epoch
-                self._env.log.error("nobody owns shard %d: %s", shard, error.message)
+                self._env.log.error("shard %d has no owners, because the placement failed: %s", shard, error.message)
                 name = view.policy.name if view.policy is not None else ""
                 self._env.events.publish("policy_failed", slot="placement", name=name, error=error.message)
             return ()
 
     @property
     def replicas(self) -> Sequence[Shard]:
-        """This node's replica of each shard, by number."""
+        """This node's replicas of all shards, indexed by shard number."""
         return self._shards
 
     def _primary(self, shard: int) -> str | None:
-        """The node that serves a shard, as far as this node knows."""
+        """Return the node that serves a shard as far as this node knows, falling back to its first owner."""
         known = self._shards[shard].replication.primary or self._router.leader(shard)
         return known or next(iter(self._owners(self._cls.view, shard)), None)
 
     def _candidates(self, shard: int) -> tuple[str, ...]:
-        """Nodes to ask for a shard: its leader as known to the replica here, and the owners on the ring."""
+        """Return the nodes to try for a shard: the leader known to the local replica, then the owners on the ring."""
         if not self._fits:
             return ()
         known = self._shards[shard].replication.primary
@@ -215,7 +219,7 @@ class DbService:
         return b"" if group is None else group.testimony()
 
     def _drops_begun(self) -> dict[str, int]:
-        """See :meth:`Catalogue.complete_drops`."""
+        """Return name -> record version of the containers being dropped whose catalogue records this node serves."""
         served = [shard.machine.store for shard in self._shards if shard.replication.role == "primary"]
         rows = (row for store in served for row in store.rows(SYSTEM))
         return {row.key: row.version for row in rows if unpack(row.packed)["dropping"]}
@@ -234,9 +238,7 @@ class DbService:
         return shard.serve(function, args, deadline_s)
 
     async def _serve_short(self, shard: Shard, function: str, args: list[Any], deadline_s: float) -> Any:
-        """Serve writes while some node has too little memory. Raises ``TooLarge`` for what this node would have to
-        keep.
-        """
+        """Serve a write while some node is short of memory. Raises ``TooLarge`` if it would add data to such a node."""
         view = self._cls.view
         match function, args:
             case "commits", [[*items]]:
@@ -263,14 +265,14 @@ class DbService:
 
     async def _send(self, number: int, to: str, message: list[Any], data: bytes, timeout_s: float) -> Reply:
         reply = await self._endpoint.call(to, "db", "replicate", number, message, data=data, timeout_s=timeout_s)
-        # Policies of users join and compare what they get.
+        # Convert to bytes, because user-defined policies concatenate and compare the data.
         return reply if isinstance(reply.data, bytes) else Reply(reply.value, bytes(reply.data))
 
-    # between nodes
+    # Remote functions for other nodes
 
     @remote
     async def shard(self, call: Call, number: int, function: str, args: list[Any]) -> Any:
-        """A request for a shard that this node should lead. Raises ``NotOwner`` if it does not."""
+        """Serve a request for a shard that this node is expected to lead. Raises ``NotOwner`` if it does not."""
         if call.data:
             witnessed.set(call)
         now_s = asyncio.get_running_loop().time()
@@ -278,27 +280,27 @@ class DbService:
 
     @remote
     async def replicate(self, call: Call, number: int, message: list[Any]) -> Reply:
-        """A message of a shard's replication policy."""
+        """Pass a message from another replica to the replication policy of the shard ``number``."""
         return await self._shard(number).replication.handle(call.source, message, call.data)
 
     @remote
     async def memory(self, call: Call, short: bool) -> None:
-        """A node tells whether it has too little memory for more objects."""
+        """Receive another node's announcement of whether it is too short of memory for more objects."""
         self._memory.heard(call.source, short=short)
 
     @remote
     async def describe(self, call: Call) -> list[Any]:
-        """The state of the shards at this node."""
+        """Return the status of this node's replica of each shard."""
         return self.own_shards()
 
-    # for clients
+    # Remote functions for clients
 
     @remote
     async def create_container(self, call: Call, name: str, options: dict[str, Any] | None = None) -> None:
-        """Options: ``separator`` (null or a string), ``replication``."""
-        given = dict(options or {})
-        separator, replication = given.pop("separator", None), given.pop("replication", None)
-        if given or not isinstance(separator, str | None) or not isinstance(replication, str | None):
+        """Create a container. The ``options`` are ``separator`` (null or a string) and ``replication``."""
+        remaining = dict(options or {})
+        separator, replication = remaining.pop("separator", None), remaining.pop("replication", None)
+        if remaining or not isinstance(separator, str | None) or not isinstance(replication, str | None):
             raise BadRequest(f"options = {options!r:.200}: allowed are separator (null or a string) and replication")
         _check_not_files(name)
         await self.database.create_container(name, separator=separator, replication=replication)
@@ -314,9 +316,9 @@ class DbService:
 
     @remote
     async def route(self, call: Call, container: str) -> list[Any]:
-        """[separator of the keys, [leader of each shard, or null]].
+        """Return [the container's key separator, [the leader of each shard, or null]].
 
-        A client that asks the leader itself saves a message.
+        With this, a client can send requests directly to the leader and save a hop.
         """
         separator = await self.database.separator(container)
         return [separator, [None if self._all_serve else self._primary(shard.number) for shard in self._shards]]
@@ -331,12 +333,15 @@ class DbService:
         snapshot: list[Any] | None = None,
         consistency: str = LINEARIZABLE,
     ) -> list[Any]:
-        """[value, version, found, shard, index]; ``snapshot``: [[shard, index], ...]; ``consistency``: or stale."""
+        """Read an object or a path inside it, and return [value, version, found, shard, index].
+
+        ``snapshot`` is [[shard, index], ...]. ``consistency`` is "linearizable" or "stale".
+        """
         accessors = path_from_wire(path or [])
-        found = await self.database.get(
+        versioned = await self.database.get(
             container, key, accessors, snapshot=_snapshot(snapshot), consistency=consistency
         )
-        return found.to_wire()
+        return versioned.to_wire()
 
     @remote
     async def scan(
@@ -349,7 +354,10 @@ class DbService:
         limit: int = 1024,
         snapshot: list[Any] | None = None,
     ) -> list[Any]:
-        """[[[key, value, version], ...], next_start, ranges, [[shard, index], ...]]."""
+        """Scan a key range, and return one page: [[[key, value, version], ...], next_start, ranges, snapshot].
+
+        The snapshot is [[shard, index], ...].
+        """
         page = await self.database.scan(
             container, prefix, start=start, end=end, limit=limit, snapshot=_snapshot(snapshot)
         )
@@ -357,16 +365,17 @@ class DbService:
 
     @remote
     async def watch(self, call: Call, container: str, key: str | None = None, prefix: str | None = None) -> list[Any]:
-        """The beginning of a watch; see :meth:`Database.watched`."""
+        """Return the starting point for a watch of a key or a prefix; see :meth:`Database.watched`."""
         return await self.database.watched(container, key, prefix)
 
     @remote
     async def changes(
         self, call: Call, container: str, start: str, end: str | None, since: list[Any], wait_s: float
     ) -> list[Any]:
-        """New changes in the shards that this node serves; see :mod:`gostore.services.db.watches`.
+        """Long-poll for new changes in the shards that this node serves; see :mod:`gostore.services.db.watches`.
 
-        ``container``, ``start``, ``end``: as :meth:`watch` returns them; ``since``: [[shard, index, skip], ...].
+        ``container``, ``start`` and ``end`` are those that :meth:`watch` returned. ``since`` is [[shard, index, skip],
+        ...].
         """
         if not 0 <= wait_s <= WAIT_S_MAX:
             raise BadRequest(f"wait_s = {wait_s}: allowed are values from 0 to {WAIT_S_MAX}")
@@ -385,7 +394,10 @@ class DbService:
         request_id: list[Any] | None = None,
         repeated: bool = False,
     ) -> list[Any]:
-        """[[shard, version], ...]. ``repeated``: this request id was sent before and may have had its effect."""
+        """Commit a transaction, and return [[shard, version], ...] for the shards that it wrote.
+
+        ``repeated`` means that this request id was sent before and may have taken effect.
+        """
         committed = await self.database.commit(
             [read_from_wire(read) for read in reads],
             _writes(writes),
@@ -396,36 +408,36 @@ class DbService:
 
     @remote
     async def commits(self, call: Call, items: list[Any], repeated: bool = False) -> list[Any]:
-        """Commit several independent transactions. Returns [answer, null] or [null, error] for each.
+        """Commit several independent transactions, and return [result, null] or [null, error] for each.
 
-        An item is the packed [reads, writes, request id].
+        Each item is a serialized [reads, writes, request id].
         """
-        told: list[Any] = []
+        rejections: list[Any] = []
         wanted: list[Wanted] = []
         for item in items:
             try:
-                wanted.append(_wanted(item))
-                told.append(None)
+                wanted.append(_unpack_transaction(item))
+                rejections.append(None)
             except GoStoreError as error:
-                told.append([None, error.to_wire()])
+                rejections.append([None, error.to_wire()])
         committed = iter(await self.database.commit_all(wanted, repeated=repeated))
-        return [_outcome(next(committed), repeated) if known is None else known for known in told]
+        return [_outcome(next(committed), repeated) if rejection is None else rejection for rejection in rejections]
 
     @remote
     async def run(self, call: Call, block: list[Any]) -> list[Any]:
-        """Execute a transaction block (``gostore.core.blocks``); returns what it returns."""
+        """Execute a transaction block (:mod:`gostore.core.blocks`) and return its results."""
         return await self.run_block(block)
 
     @remote
     async def shards(self, call: Call) -> list[Any]:
-        """Every shard of the cluster, as its leader describes it; see :meth:`all_shards`."""
+        """Return the status of every shard in the cluster, as reported by its leader; see :meth:`all_shards`."""
         return await self.all_shards()
 
-    # for backups (gostore.client.backup)
+    # Remote functions for backups (gostore.client.backup)
 
     @remote
     async def backup_begin(self, call: Call) -> list[Any]:
-        """Take a cut: [its name, [[node that keeps it, index], ...] for each shard in order]."""
+        """Take a consistent cut for a backup. Return [its name, [[node that keeps it, index] for each shard]]."""
         self._cuts += 1
         name = f"{self._env.name}.{self._endpoint.incarnation}.{self._cuts}"
         deadline_s = self._router.deadline(None)
@@ -433,34 +445,37 @@ class DbService:
 
     @remote
     async def backup_containers(self, call: Call, cut: str, shard: int) -> list[Any]:
-        """[[name inside the shards, objects], ...] of a shard that this node keeps."""
+        """Return [[physical name, number of objects], ...] for the containers in a shard of a cut kept here."""
         return self._pins.containers(cut, shard)
 
     @remote
     async def backup_rows(self, call: Call, cut: str, shard: int, container: str, place: int) -> list[Any]:
-        """[[[key, packed value], ...], next place or null]; ``container``: its name inside the shards."""
+        """Return a page of a container in a cut, from the offset ``place``: [[[key, packed], ...], next offset].
+
+        ``container`` is the physical name. The next offset is null after the last page.
+        """
         return self._pins.page(cut, shard, container, place)
 
     @remote
     async def backup_end(self, call: Call, cut: str) -> None:
-        """Release a cut."""
+        """Release the state that this node keeps for a backup's cut."""
         self._pins.drop(cut)
 
     @remote
     async def stage_container(self, call: Call, staged: str, name: str, separator: str | None) -> None:
-        """Create a container that is filled first and gets its ``name`` by :meth:`put_in_place`.
+        """Create a container under the temporary name ``staged``, to be filled and then renamed to ``name``.
 
-        ``staged``: a name that was never used.
+        ``staged`` must never have been used. :meth:`put_in_place` does the renaming.
         """
         await self.database.catalogue.stage(staged, name, separator)
 
     @remote
     async def put_in_place(self, call: Call, names: dict[str, str], replace: bool) -> None:
-        """Give staged containers their names, all at once: {staged name: name}."""
+        """Atomically give staged containers their final names. ``names`` maps staged names to final names."""
         await self.database.catalogue.publish_staged(names, replace=replace)
 
     async def run_block(self, steps: list[Any]) -> list[Value]:
-        """Run it again after a conflict, a limited number of times; then raise ``Conflict``."""
+        """Run a transaction block and return its results. After a limited number of retries, raise ``Conflict``."""
 
         async def body(transaction: Transaction) -> list[Value]:
             results = await run_block(transaction, steps)
@@ -473,31 +488,33 @@ class DbService:
 
         return await transact(self.database, body, pause=pause)
 
-    # for views and other services
+    # Interface for the live view and other services
 
     def own_shards(self) -> list[dict[str, Any]]:
-        """This node's replicas and what they are: shard, role, primary, generation, replicas, last_index, ..."""
+        """Return the status of this node's replica of each shard: role, primary, generation, replicas and more."""
         statuses = [shard.status() for shard in self._shards]
         return [{**status.to_wire(), "node": self._env.name} for status in statuses]
 
     async def all_shards(self) -> list[dict[str, Any]]:
-        """One description per shard: from its leader, another replica, or the view (role unknown)."""
+        """Return one status per shard: from its leader, another replica, or else the view (with role unknown)."""
         numbers = range(len(self._shards))
-        asked = sorted(
+        nodes = sorted(
             {name for n in numbers for name in self._candidates(n)} | {self._primary(n) or "" for n in numbers}
         )
-        asked = [name for name in asked if name in self._cls.view.online]
-        answers = await together(self._env, "db-describe", map(self._ask, asked))
-        found = []
+        nodes = [name for name in nodes if name in self._cls.view.online]
+        answers = await together(self._env, "db-describe", map(self._ask, nodes))
+        statuses = []
         for number in numbers:
-            told = [answer[number] for answer in answers if answer and answer[number]["role"] != "idle"]
+            reports = [answer[number] for answer in answers if answer and answer[number]["role"] != "idle"]
             planned = list(self._owners(self._cls.view, number))
-            nothing = {
+            unknown = {
                 "shard": number, "role": "unknown", "primary": self._primary(number), "generation": 0, "replicas": [],
                 "planned": planned, "last_index": 0, "committed": 0, "settled": False, "node": self._primary(number),
             }  # fmt: skip
-            found.append(max(told, key=lambda one: (one["role"] == "primary", one["generation"]), default=nothing))
-        return found
+            statuses.append(
+                max(reports, key=lambda report: (report["role"] == "primary", report["generation"]), default=unknown)
+            )
+        return statuses
 
     async def _ask(self, name: str) -> list[Any]:
         if name == self._env.name:
@@ -509,7 +526,7 @@ class DbService:
         return cast(list[Any], reply.value)
 
     def local(self, container: str, key: str) -> Versioned | None:
-        """The value that this node's own replica has; None if it has no replica, or has never used the container."""
+        """Read an object from the local replica. Return None if there is none, or the container is not cached here."""
         holder = self.database.catalogue.known(container)
         if holder is None:
             return None
@@ -519,7 +536,10 @@ class DbService:
         return Versioned.from_wire(shard.read(holder.physical, key, (), None))
 
     def status(self) -> dict[str, Any]:
-        """``leads``, ``holds``: numbers of shards. ``unsettled``: problems that should pass. Sends no message."""
+        """Return this node's database status, without sending any message.
+
+        ``leads`` and ``holds`` list shard numbers. ``unsettled`` describes problems that should be transient.
+        """
         statuses = [shard.replication.status() for shard in self._shards if shard.replication.role != "idle"]
         leads = [status.shard for status in statuses if status.role == "primary"]
         holds = [status.shard for status in statuses]
@@ -541,7 +561,11 @@ class DbService:
         return {"leads": leads, "holds": holds, "unsettled": unsettled, "short_of_memory": short}
 
     def counters(self) -> dict[str, int]:
-        """``commits``, ``conflicts``: decided here as a leader since the start. ``leaderless``: shards held here."""
+        """Return the ``commits``, ``conflicts`` and ``retries`` since the start, and the ``leaderless`` shards.
+
+        Commits and conflicts are counted where this node was the leader. ``leaderless`` counts the shards held here
+        that have no known leader.
+        """
         return {
             "commits": sum(shard.commits for shard in self._shards),
             "conflicts": sum(shard.conflicts for shard in self._shards),
@@ -552,7 +576,7 @@ class DbService:
         }
 
     def statistics(self) -> dict[str, int]:
-        """The counters, and present figures."""
+        """Return the counters, plus gauges such as the numbers of shards, objects and prepared transactions here."""
         statuses = [shard.status() for shard in self._shards]
         return {
             **self.counters(),
@@ -566,12 +590,12 @@ class DbService:
 
 
 def holds(wal: Wal, group: int) -> bool:
-    """Whether the log has any record of this group. It may have had some."""
+    """Return whether the write-ahead log currently has any record of this group. Truncated ones do not count."""
     return wal.first_index(group) <= wal.last_index(group)
 
 
 def policy_of(config: NodeConfig, env: Env) -> type:
-    """The class in the slot ``replication``. Raises ``PolicyError``."""
+    """Return the configured replication policy class, user-defined or built-in. Raises ``PolicyError``."""
     source = config.policies.get("replication")
     if source is not None:
         return load_policy("replication", PolicySource.from_wire(source), env.python())
@@ -579,7 +603,7 @@ def policy_of(config: NodeConfig, env: Env) -> type:
 
 
 def _snapshot(wire: list[Any] | None) -> dict[int, int] | None:
-    """Raises ``BadRequest`` unless it is [[shard, index], ...]."""
+    """Parse a snapshot given as [[shard, index], ...] into a dictionary. Raises ``BadRequest`` if it is malformed."""
     if wire is None:
         return None
     try:
@@ -589,20 +613,20 @@ def _snapshot(wire: list[Any] | None) -> dict[int, int] | None:
 
 
 def _writes(wire: list[Any]) -> list[Write]:
-    """Raises ``BadRequest``."""
+    """Deserialize a client's writes. Raises ``BadRequest`` if one is malformed or targets a read-only container."""
     writes = [Write.from_wire(write) for write in wire]
     _check_writable(writes)
     return writes
 
 
 def _check_not_files(container: str) -> None:
-    """Raises ``BadRequest``."""
+    """Raise ``BadRequest`` if the container belongs to the file service, because clients must not change it."""
     if container in FILES:
         raise BadRequest(f"container = {container!r}: it holds the directory of all files; change files with fs")
 
 
 def _check_writable(writes: Iterable[Write]) -> None:
-    """Raises ``BadRequest`` for a container of the system: clients may read it, but only db itself may write there."""
+    """Raise ``BadRequest`` if a write targets a system or file-service container, which clients may only read."""
     for write in writes:
         _check_not_files(write.container)
         if write.container.startswith("."):
@@ -612,8 +636,8 @@ def _check_writable(writes: Iterable[Write]) -> None:
             )
 
 
-def _wanted(packed: Any) -> Wanted:
-    """Raises ``BadRequest``."""
+def _unpack_transaction(packed: Any) -> Wanted:
+    """Deserialize one transaction of a batch into (reads, writes, request id). Raises ``BadRequest``."""
     try:
         reads, writes, request = wire.unpack(packed)
         return (
@@ -630,6 +654,6 @@ def _wanted(packed: Any) -> Wanted:
 def _outcome(committed: Committed | GoStoreError, repeated: bool) -> list[Any]:
     if isinstance(committed, GoStoreError):
         if repeated and isinstance(committed, RETRIED):
-            committed.definite = False  # no node was reached this time; an earlier attempt may have had its effect
+            committed.definite = False  # This attempt reached no node, but an earlier one may have taken effect.
         return [None, committed.to_wire()]
     return [committed.to_wire(), None]

@@ -1,8 +1,8 @@
-"""One shard at one node: its state machine on top of its replicated log, and what its leader does for callers.
+"""One replica of a shard: its state machine on top of its replicated log, and the requests that its leader serves.
 
-Reads wait for the locks of prepared transactions, so that no read sees one half of a transaction across shards and
-misses the other. Commits of one shard wait for them too (they hold nothing meanwhile, so there is no deadlock);
-``begin`` and ``prepare`` never do: they are refused at once.
+Reads wait for the locks of prepared transactions, so that no read sees only half of a cross-shard transaction.
+Single-shard commits wait for these locks too; they hold none themselves, so there is no deadlock. ``begin`` and
+``prepare`` never wait: they are rejected immediately.
 """
 
 from __future__ import annotations
@@ -48,28 +48,28 @@ from gostore.services.db.watches import Watches
 from gostore.storage.wal import Wal
 
 SCAN_SIZE_BYTES_MAX: Final = 1024 * 1024
-"""Size of the packed values in one answer to a scan. At least one entry is always returned."""
+"""The maximum total size of the serialized values in one scan reply. At least one entry is always returned."""
 
 LOCK_WAIT_S: Final = 2.0
-"""How long a request waits for the lock of a transaction across shards. Larger: fewer conflicts, slower answers."""
+"""Seconds that a request waits for a cross-shard transaction's lock. More gives fewer conflicts but slower replies."""
 
 LOCK_WAITERS_MAX: Final = 4096
 
 GATED: Final = ("commit", "commits", "coordinate", "drop")
-"""Functions that begin a change. They wait while a cut is taken."""
+"""The shard functions that begin a change, and therefore wait while a backup takes its cut."""
 
 TOGETHER_MAX: Final = 64
-"""Commits in one entry of the log. More would hardly be cheaper, and the first of them would wait longer."""
+"""The maximum commits batched into one log entry. More would hardly be cheaper, and the first would wait longer."""
 
 SIZED: Final = ("commit", "begin", "prepare")
-"""Commands whose outcome depends on the size limit of values."""
+"""The log commands whose outcome depends on the size limit of values."""
 
 EVENT_KEYS_MAX: Final = 8
-"""Keys named in one event."""
+"""The maximum keys listed in one ``commit`` event."""
 
 
 def _is_part(part: Any) -> bool:
-    """Whether this is [shard, reads, writes]; reads and writes are not checked."""
+    """Return whether this has the shape [shard, reads, writes]. The reads and writes themselves are not checked."""
     match part:
         case [int(), [*_], [*_]]:
             return True
@@ -77,7 +77,7 @@ def _is_part(part: Any) -> bool:
 
 
 def _is_range(keys: Any) -> bool:
-    """Whether this is [start, end]."""
+    """Return whether this is a key range of the shape [start, end], where the end may be None."""
     match keys:
         case [str(), str() | None]:
             return True
@@ -85,12 +85,12 @@ def _is_range(keys: Any) -> bool:
 
 
 def display_name(container: str) -> str:
-    """A container's name as its owner knows it. Inside, the number of its creation follows after an ``@``."""
+    """Return the user-visible name of a container, by removing the unique ``@`` suffix from its physical name."""
     return container.rpartition("@")[0] or container
 
 
 class Shards(Protocol):
-    """How a shard reaches others, wherever their leaders are."""
+    """The interface through which a shard calls the leaders of other shards. The router implements it."""
 
     def call(self, shard: int, function: str, args: list[Any], deadline_s: float) -> Awaitable[Any]: ...
     def on_leader(self, shard: int, name: str) -> None: ...
@@ -98,7 +98,10 @@ class Shards(Protocol):
 
 @dataclass(slots=True)
 class ShardContext:
-    """What all shards of a node share. ``send(shard, to, message, data, timeout_s)``: to another replica's policy."""
+    """The dependencies and settings that all shard replicas on a node share.
+
+    ``send(shard, to, message, data, timeout_s)`` sends a message to the replication policy of another replica.
+    """
 
     env: Env
     wal: Wal
@@ -120,7 +123,7 @@ class ShardContext:
 class Shard:
     """One replica of a shard: its state machine and its replicated log.
 
-    Opening it replays its records; :meth:`start` lets it take part.
+    The constructor replays the log, and :meth:`start` starts the replication.
     """
 
     def __init__(self, context: ShardContext, number: int) -> None:
@@ -159,7 +162,7 @@ class Shard:
 
     @property
     def name(self) -> str:
-        """Of this node."""
+        """The name of the node that hosts this replica."""
         return self._env.name
 
     async def _send(self, to: str, message: list[Any], data: bytes, timeout_s: float) -> Any:
@@ -168,7 +171,7 @@ class Shard:
     async def start(self) -> None:
         await self.replication.start()
 
-    # the state machine, as replication sees it
+    # The state machine interface for the replication policy
 
     @property
     def size_bytes(self) -> int:
@@ -184,7 +187,9 @@ class Shard:
             self.coordinator.notice(kind, command[1], outcome)
         if self.replication.role == "primary":
             if kind == "commits" and outcome[0] == "each":
-                transactions = [(one, _written(item[2], one)) for item, one in zip(command[1], outcome[1], strict=True)]
+                transactions = [
+                    (result, _written(item[2], result)) for item, result in zip(command[1], outcome[1], strict=True)
+                ]
             elif kind == "commit":
                 transactions = [(outcome, _written(command[3], outcome))]
             else:
@@ -198,7 +203,7 @@ class Shard:
         self.machine.skip(index)
 
     def snapshot(self) -> Iterator[bytes]:
-        self.watches.flush()  # a replica that begins with this snapshot does not know the changes before it
+        self.watches.flush()  # A replica that starts from this snapshot lacks the earlier changes.
         return self.machine.snapshot()
 
     def restore(self, pieces: list[bytes]) -> None:
@@ -216,40 +221,40 @@ class Shard:
         self.coordinator.serving()
 
     def _count(self, transactions: list[tuple[Outcome, list[Place]]], index: int) -> None:
-        """Count the transactions of one entry: (outcome, what it wrote) of each."""
-        events, places = self._env.events, []
+        """Count one entry's transactions, each given as (outcome, objects written), and publish their events."""
+        events, object_ids = self._env.events, []
         for outcome, written in transactions:
-            places += written
+            object_ids += written
             self.commits += bool(written)
             if outcome[0] == "conflict":
                 self.conflicts += 1
                 if events.active:
                     container = display_name(outcome[1])
                     events.publish("conflict", shard=self.number, container=container, key=outcome[2])
-        if places and events.active:
-            keys = list(dict.fromkeys(key for _, key in places))[:EVENT_KEYS_MAX]
-            container = display_name(places[0][0])
+        if object_ids and events.active:
+            keys = list(dict.fromkeys(key for _, key in object_ids))[:EVENT_KEYS_MAX]
+            container = display_name(object_ids[0][0])
             events.publish("commit", shard=self.number, container=container, keys=keys, index=index)
 
-    # waiting for locks
+    # Waiting for locks
 
     def _wake(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 
     async def _readable(self, locked: Callable[[], Any], deadline_s: float) -> None:
-        """Wait until nothing is locked, and this node's state may be read. Raises ``Unavailable`` after a while."""
+        """Wait until ``locked()`` is false and a read barrier has passed. Raises ``Unavailable`` on a lock timeout."""
         until_s = min(deadline_s, asyncio.get_running_loop().time() + LOCK_WAIT_S)
         await self.replication.read_barrier(deadline_s)
         while locked():
             try:
                 await self._unlocked(locked, until_s)
             except Conflict as error:
-                raise Unavailable(error.message) from None  # a reader can only ask again
+                raise Unavailable(error.message) from None  # A reader has no transaction to abort and can only retry.
             await self.replication.read_barrier(deadline_s)
 
     async def _unlocked(self, locked: Callable[[], Any], until_s: float) -> None:
-        """Wait until nothing is locked. Raises ``Conflict`` after a while."""
+        """Wait until ``locked()`` is false. Raises ``Conflict`` at the time ``until_s``."""
         while locked():
             if self._waiting >= LOCK_WAITERS_MAX:
                 raise Unavailable(f"shard {self.number}: {LOCK_WAITERS_MAX} requests wait for locks: try again later")
@@ -264,12 +269,12 @@ class Shard:
             finally:
                 self._waiting -= 1
 
-    # functions of the leader
+    # Functions of the leader
 
     def serve(self, function: str, args: list[Any], deadline_s: float) -> Awaitable[Any]:
         """Serve a request from any node. Raises ``NotOwner`` if this node does not lead the shard.
 
-        This is no coroutine itself, because each additional coroutine costs as much as a lookup.
+        It returns an awaitable but is not itself a coroutine, because each extra coroutine costs as much as a lookup.
         """
         if self._gate is not None and function in GATED:
             return self._serve_gated(function, args, deadline_s)
@@ -296,7 +301,7 @@ class Shard:
             case "decision", [transaction] if is_transaction_id(transaction):
                 return self.coordinator.decision(transaction, deadline_s)
             case (("hold" | "pin" | "confirm" | "release"), [str(cut), *more]):
-                return self._take_part(function, cut, more, deadline_s)
+                return self._serve_cut(function, cut, more, deadline_s)
         raise self._unknown(function, args)
 
     def _unknown(self, function: str, args: list[Any]) -> BadRequest:
@@ -306,9 +311,9 @@ class Shard:
         await self._pass_gate(deadline_s)
         return await self.serve(function, args, deadline_s)
 
-    # for a backup: see gostore.services.db.backup
+    # Backups: see gostore.services.db.backup
 
-    async def _take_part(self, function: str, cut: str, more: list[Any], deadline_s: float) -> Any:
+    async def _serve_cut(self, function: str, cut: str, more: list[Any], deadline_s: float) -> Any:
         if function == "hold":
             await self.replication.read_barrier(deadline_s)
             self._hold(cut)
@@ -330,7 +335,7 @@ class Shard:
             gate.opened.set()
 
     async def _pass_gate(self, deadline_s: float) -> None:
-        """Wait until no cut is being taken. Raises ``Unavailable``."""
+        """Wait until no backup is taking a cut. Raises ``Unavailable`` at the deadline or if too many requests wait."""
         loop = asyncio.get_running_loop()
         while (gate := self._gate) is not None and loop.time() < gate.until_s:
             if self._waiting >= LOCK_WAITERS_MAX or loop.time() >= deadline_s:
@@ -353,7 +358,7 @@ class Shard:
             self._context.pins.drop(cut)
 
     def propose(self, command: list[Any], deadline_s: float) -> Awaitable[Outcome]:
-        """Commit and apply a command; returns its outcome. Raises the errors of :meth:`.Replication.propose`."""
+        """Commit and apply a command, and return its outcome. Raises the errors of :meth:`.Replication.propose`."""
         if self.machine.logged_size_max != self._context.value_size_bytes_max and command[0] in SIZED:
             if self.machine.logged_size_max is not None or command[0] != "commit":
                 return self._propose_with_limit(command, deadline_s)
@@ -366,13 +371,13 @@ class Shard:
         return outcome
 
     def _with_limit(self, commit: list[Any]) -> list[Any]:
-        """A commit, ``[..., writes]``, that also writes this node's size limit of values, if it writes anything."""
+        """Return the commit ``[..., writes]`` with an extra write of this node's value size limit, unless read-only."""
         *others, writes = commit
         limit = ["set", *VALUE_SIZE_MAX, [], pack(self._context.value_size_bytes_max)]
         return [*others, [*writes, limit]] if writes and isinstance(writes, list) else commit
 
     async def _log_limit(self, deadline_s: float) -> None:
-        """Write this node's size limit of values into the log, so that it is the same for all replicas."""
+        """Write this node's size limit of values to the log, so that all replicas enforce the same limit."""
         limit = self._context.value_size_bytes_max
         async with self._limiting:
             if self.machine.logged_size_max == limit:
@@ -381,7 +386,7 @@ class Shard:
             try:
                 await self.replication.propose(pack_command(command), deadline_s)
             except GoStoreError as error:
-                error.definite = True  # the command of the caller was not proposed
+                error.definite = True  # The caller's command was not proposed.
                 raise
 
     async def _get(self, container: str, key: str, path: Path, at: int | None, deadline_s: float) -> list[Any]:
@@ -400,14 +405,14 @@ class Shard:
         return self.read(container, key, path, None)
 
     def read(self, container: str, key: str, path: Path, at: int | None) -> list[Any]:
-        """Read the applied state of this replica, whatever its role. Returns what ``Versioned.to_wire`` would."""
+        """Read from this replica's applied state, whatever its role. The result is a serialized ``Versioned``."""
         index = self._snapshot_index(container, at)
         stored = self.machine.store.read(container, key, at)
         value, found = read_packed(None if stored is None else stored.packed, path)
         return [value, 0 if stored is None else stored.version, found, self.number, index]
 
     def _serve_scan(self, container: str, more: list[Any], deadline_s: float) -> Awaitable[Any]:
-        """Of one range, or of several, which nodes of earlier releases refuse."""
+        """Serve a scan of one range or of several. Nodes of earlier releases reject the form with several."""
         match more:
             case [str(start), end, int(limit), at]:
                 return self._scan(container, start, end, limit, at, deadline_s)
@@ -418,7 +423,7 @@ class Shard:
     async def _scan(
         self, container: str, start: str, end: str | None, limit: int, at: int | None, deadline_s: float
     ) -> list[Any]:
-        """Returns [rows of key, version, packed; whether there are more; index]."""
+        """Scan one key range, and return [rows of (key, version, packed value), whether there are more, index]."""
         await self._readable(lambda: self.machine.locks.against_range(container, start, end) is not None, deadline_s)
         index = self._snapshot_index(container, at)
         return [*self._rows(container, start, end, at, limit, SCAN_SIZE_BYTES_MAX), index]
@@ -438,22 +443,22 @@ class Shard:
     async def _scan_each(
         self, container: str, ranges: list[list[Any]], limit: int, deadline_s: float
     ) -> list[list[Any]]:
-        """As :meth:`_scan` for the first ranges: the answer ends before one that is locked or has no room in it."""
+        """Scan several ranges like :meth:`_scan`, stopping before a later range that is locked or does not fit."""
         locks = self.machine.locks
         await self._readable(lambda: locks.against_range(container, *ranges[0]) is not None, deadline_s)
         index = self._snapshot_index(container, None)
-        found: list[list[Any]] = []
+        results: list[list[Any]] = []
         size_max = SCAN_SIZE_BYTES_MAX
         for start, end in ranges:
-            if found and (limit <= 0 or locks.against_range(container, start, end) is not None):
+            if results and (limit <= 0 or locks.against_range(container, start, end) is not None):
                 break
             rows, more = self._rows(container, start, end, None, limit, size_max)
             limit -= len(rows)
             size_max -= sum(len(packed) for _, _, packed in rows)
-            if found and (more or size_max < 0):
+            if results and (more or size_max < 0):
                 break
-            found.append([rows, more, index])
-        return found
+            results.append([rows, more, index])
+        return results
 
     def _snapshot_index(self, container: str, at: int | None) -> int:
         if self.machine.is_dropped(container):
@@ -465,56 +470,57 @@ class Shard:
         return at
 
     async def _commit(self, request: Any, reads: Any, writes: Any, deadline_s: float) -> Outcome:
-        # This only avoids a refusal: the log decides whether the transaction may commit.
+        # Waiting only avoids a needless conflict. Validation in the log decides whether the transaction commits.
         if self._waits(request, reads, writes):
             until_s = min(deadline_s, asyncio.get_running_loop().time() + LOCK_WAIT_S)
             await self._unlocked(lambda: self._locked(reads, writes), until_s)
         return await self.propose(["commit", request, reads, writes], deadline_s)
 
     async def _commit_all(self, items: list[Any], deadline_s: float) -> list[Outcome]:
-        """Commit several independent transactions; returns the outcome of each, or ``["failed", error]``.
+        """Commit several independent transactions, and return the outcome of each, or ``["failed", error]``.
 
         Raises only if nothing was done.
         """
-        locked = [place for place, item in enumerate(items) if self._waits(*item)]
+        locked = [position for position, item in enumerate(items) if self._waits(*item)]
         if not locked:
             return await self._propose_commits(items, deadline_s)
-        free = [place for place in range(len(items)) if place not in locked]
+        free = [position for position in range(len(items)) if position not in locked]
 
-        async def told(places: list[int], outcomes: Awaitable[list[Outcome]]) -> list[tuple[int, Outcome]]:
+        async def numbered(positions: list[int], outcomes: Awaitable[list[Outcome]]) -> list[tuple[int, Outcome]]:
             try:
-                return list(zip(places, await outcomes, strict=True))
+                return list(zip(positions, await outcomes, strict=True))
             except GoStoreError as error:
-                return [(place, _failed(error)) for place in places]
+                return [(position, _failed(error)) for position in positions]
 
         async def alone(request: Any, reads: Any, writes: Any) -> list[Outcome]:
             return [await self._commit(request, reads, writes, deadline_s)]
 
         # A commit that must wait for a lock does not delay the others.
-        work = [told([place], alone(*items[place])) for place in locked]
+        work = [numbered([position], alone(*items[position])) for position in locked]
         if free:
-            work.append(told(free, self._propose_commits([items[place] for place in free], deadline_s)))
-        found = {place: outcome for some in await together(self._env, "db-commits", work) for place, outcome in some}
-        return [found[place] for place in range(len(items))]
+            work.append(numbered(free, self._propose_commits([items[position] for position in free], deadline_s)))
+        results = await together(self._env, "db-commits", work)
+        by_position = {position: outcome for pairs in results for position, outcome in pairs}
+        return [by_position[position] for position in range(len(items))]
 
     async def _propose_commits(self, items: list[Any], deadline_s: float) -> list[Outcome]:
         propose_all = getattr(self.replication, "propose_all", None)
-        if propose_all is None:  # not every policy can take several at once
-            work = [self._told(["commit", *item], deadline_s) for item in items]
-            told = await together(self._env, "db-commits", work)
-            return [_failed(one) if isinstance(one, GoStoreError) else one for one in told]
+        if propose_all is None:  # Not every policy supports batches.
+            work = [self._outcome_or_error(["commit", *item], deadline_s) for item in items]
+            results = await together(self._env, "db-commits", work)
+            return [_failed(result) if isinstance(result, GoStoreError) else result for result in results]
         batches = apart(items)
         if self.machine.logged_size_max is None:
             batches = [[self._with_limit(first), *others] for first, *others in batches]
         elif self.machine.logged_size_max != self._context.value_size_bytes_max:
             await self._log_limit(deadline_s)
-        told = await propose_all([pack_command(["commits", batch]) for batch in batches], deadline_s)
+        results = await propose_all([pack_command(["commits", batch]) for batch in batches], deadline_s)
         outcomes: list[Outcome] = []
-        for batch, one in zip(batches, told, strict=True):
-            outcomes += [_failed(one)] * len(batch) if isinstance(one, GoStoreError) else one[1]
+        for batch, result in zip(batches, results, strict=True):
+            outcomes += [_failed(result)] * len(batch) if isinstance(result, GoStoreError) else result[1]
         return outcomes
 
-    async def _told(self, command: list[Any], deadline_s: float) -> Outcome | GoStoreError:
+    async def _outcome_or_error(self, command: list[Any], deadline_s: float) -> Outcome | GoStoreError:
         try:
             outcome: Outcome = await self.propose(command, deadline_s)
             return outcome
@@ -522,7 +528,7 @@ class Shard:
             return error
 
     def _waits(self, request: Any, reads: Any, writes: Any) -> bool:
-        """Whether the commit should wait for a lock. A request that may have committed already must not wait."""
+        """Return whether the commit should wait for a lock. A retry that may have committed already must not wait."""
         return self._locked(reads, writes) and not (is_request(request) and request[2])
 
     def _locked(self, reads: Any, writes: Any) -> bool:
@@ -549,7 +555,7 @@ class Shard:
 
 
 def succeed(outcome: Outcome) -> int:
-    """The index of a successful change. Raises the error that another outcome stands for."""
+    """Return the log index of a successful outcome, or raise the error that an unsuccessful one stands for."""
     match outcome:
         case ["ok", int(index)]:
             return index
@@ -568,34 +574,34 @@ def succeed(outcome: Outcome) -> int:
 
 
 def apart(items: list[Any]) -> list[list[Any]]:
-    """Commits ([request, reads, writes]) in batches, in their order. In each batch, no object is written twice."""
+    """Split commits ([request, reads, writes]) into batches, in order, so that no batch writes an object twice."""
     batches: list[list[Any]] = []
     taken: set[Place] = set()
     for item in items:
-        places = _places(item[2])
-        if not batches or len(batches[-1]) >= TOGETHER_MAX or not taken.isdisjoint(places):
+        object_ids = _object_ids(item[2])
+        if not batches or len(batches[-1]) >= TOGETHER_MAX or not taken.isdisjoint(object_ids):
             batches.append([])
             taken = set()
         batches[-1].append(item)
-        taken.update(places)
+        taken.update(object_ids)
     return batches
 
 
-def _places(writes: Any) -> list[Place]:
-    """The places that writes would change. An empty list if they cannot be read: they are refused when they are
-    applied.
+def _object_ids(writes: Any) -> list[Place]:
+    """Return the (container, key) of each write, or an empty list if the writes are malformed.
 
-    If the request id was used before for other writes, the outcome is theirs.
+    Malformed writes are rejected when they are applied, unless the request id was used before for other writes. The
+    outcome is then that of the earlier request.
     """
     try:
-        places = [(container, key) for _, container, key, _, _ in writes if type(container) is type(key) is str]
-        return places if len(places) == len(writes) else []
+        object_ids = [(container, key) for _, container, key, _, _ in writes if type(container) is type(key) is str]
+        return object_ids if len(object_ids) == len(writes) else []
     except (TypeError, ValueError):
         return []
 
 
 def _written(writes: Any, outcome: Outcome) -> list[Place]:
-    return [place for place in _places(writes) if place != VALUE_SIZE_MAX] if outcome[0] == "ok" else []
+    return [written for written in _object_ids(writes) if written != VALUE_SIZE_MAX] if outcome[0] == "ok" else []
 
 
 def _failed(error: GoStoreError) -> Outcome:
@@ -603,5 +609,5 @@ def _failed(error: GoStoreError) -> Outcome:
 
 
 def refusal(error: GoStoreError) -> Outcome:
-    """The outcome of a commit for which the shard could not be asked."""
+    """Return the outcome that represents ``error`` for a commit that could not be sent to its shard."""
     return ["error", error.code, error.message]

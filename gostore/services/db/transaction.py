@@ -1,13 +1,13 @@
-"""May this transaction commit? A pure function of the store, the locks and what the transaction read and writes.
+"""Transaction validation: decides, from the store and the locks alone, whether a transaction may commit.
 
-Optimistic concurrency control with backward validation (Kung and Robinson, "On Optimistic Methods for Concurrency
-Control", TODS 1981, section 4), done when the log entry is applied, so that every replica decides alike: a transaction
-may commit if every object that it read still has the version it saw, every range still has its fingerprint (so nothing
-appeared in it: no phantoms), and no lock of a *prepared* transaction stands against it. A transaction that passes has
-its place, in the serial order, at the index of its entry.
+This is optimistic concurrency control with backward validation (Kung and Robinson, "On Optimistic Methods for
+Concurrency Control", TODS 1981, section 4). It runs when the log entry is applied, so that every replica makes the same
+decision. A transaction may commit if every object that it read still has the same version, every range that it read
+still has the same fingerprint (no phantoms), and it conflicts with no lock of a *prepared* transaction. Its position in
+the serial order is the index of its entry.
 
-Only transactions across shards hold locks: from their prepare to their decision, in the shards they touch. What they
-read may be read by others and not written; what they write, neither.
+Only cross-shard transactions hold locks, from prepare to decision, in the shards that they touch. They hold shared
+locks on the objects and ranges that they read, and exclusive locks on the objects that they write.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from gostore.core.keyvalue import PointRead, RangeRead, Read
 from gostore.services.db.mvcc import Store
 
 Place = tuple[str, str]
-"""(container, key)."""
+"""The identity of an object, as (container, key)."""
 
 
 class Clash(NamedTuple):
-    """Why a transaction may not commit. ``lock``: it may be possible as soon as a lock is gone."""
+    """The conflict that prevents a transaction from committing. ``lock`` is true if it ends when a lock is released."""
 
     container: str
     key: str
@@ -34,13 +34,15 @@ class Clash(NamedTuple):
 
 @dataclass(slots=True)
 class _Held:
+    """The locks that one prepared transaction holds."""
+
     reads: list[Place] = field(default_factory=list)
     ranges: list[RangeRead] = field(default_factory=list)
     writes: list[Place] = field(default_factory=list)
 
 
 class LockTable:
-    """The locks of prepared transactions in one shard. Pure."""
+    """The shared and exclusive locks that the prepared transactions of one shard hold."""
 
     def __init__(self) -> None:
         self._held: dict[str, _Held] = {}
@@ -51,44 +53,46 @@ class LockTable:
         return len(self._held)
 
     def acquire(self, transaction: str, reads: Iterable[Read], writes: Iterable[Place]) -> None:
-        """Lock; nothing may stand against it (see :func:`find_clash`)."""
+        """Lock a transaction's reads and writes. The caller must have ruled out conflicts with :func:`find_clash`."""
         held = self._held[transaction] = _Held(writes=list(dict.fromkeys(writes)))
         for read in reads:
             if isinstance(read, PointRead):
-                place = (read.container, read.key)
-                held.reads.append(place)
-                self._readers[place] = self._readers.get(place, 0) + 1
+                object_id = (read.container, read.key)
+                held.reads.append(object_id)
+                self._readers[object_id] = self._readers.get(object_id, 0) + 1
             else:
                 held.ranges.append(read)
-        for place in held.writes:
-            assert place not in self._writers, f"{place} is locked by {self._writers[place]} already"
-            self._writers[place] = transaction
+        for object_id in held.writes:
+            assert object_id not in self._writers, f"{object_id} is locked by {self._writers[object_id]} already"
+            self._writers[object_id] = transaction
 
     def release(self, transaction: str) -> None:
-        """Unlock all that a transaction holds; one that holds nothing is fine."""
+        """Release all locks of a transaction. A transaction without locks is ignored."""
         held = self._held.pop(transaction, None)
         if held is None:
             return
-        for place in held.reads:
-            self._readers[place] -= 1
-            if not self._readers[place]:
-                del self._readers[place]
-        for place in held.writes:
-            del self._writers[place]
+        for object_id in held.reads:
+            self._readers[object_id] -= 1
+            if not self._readers[object_id]:
+                del self._readers[object_id]
+        for object_id in held.writes:
+            del self._writers[object_id]
 
     def against_read(self, container: str, key: str) -> bool:
+        """Return whether a lock blocks reading this object."""
         return (container, key) in self._writers
 
     def against_range(self, container: str, start: str, end: str | None) -> str | None:
-        """A key of the range that is about to be written, if any."""
+        """Return a write-locked key in the range, which blocks reading the range, or None if there is none."""
         for other, key in self._writers:
             if other == container and start <= key and (end is None or key < end):
                 return key
         return None
 
     def against_write(self, container: str, key: str) -> bool:
-        place = (container, key)
-        if place in self._writers or place in self._readers:
+        """Return whether a lock blocks writing this object."""
+        object_id = (container, key)
+        if object_id in self._writers or object_id in self._readers:
             return True
         return any(
             read.container == container and read.start <= key and (read.end is None or key < read.end)
@@ -98,7 +102,7 @@ class LockTable:
 
 
 def find_clash(store: Store, locks: LockTable, reads: Sequence[Read], writes: Sequence[Place]) -> Clash | None:
-    """What keeps a transaction from committing now, or None."""
+    """Validate a transaction: return the first conflict that prevents it from committing now, or None."""
     for read in reads:
         clash = _point_clash(store, locks, read) if isinstance(read, PointRead) else _range_clash(store, locks, read)
         if clash is not None:

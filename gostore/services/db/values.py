@@ -1,4 +1,4 @@
-"""Packed values: an object rests as msgpack bytes and is unpacked only while a request looks inside."""
+"""Reads and writes on serialized objects, which are stored as msgpack and deserialized only to access their parts."""
 
 from __future__ import annotations
 
@@ -21,17 +21,18 @@ from gostore.core.values import (
 )
 
 EVALUATED_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Bytes of objects that one transaction may change inside. Larger: more at once; smaller: shorter stops of all others.
+"""The maximum total size of the objects that one transaction may modify by path, which requires deserializing them.
 
-A few operations of some bytes can name places in many large objects, and all replicas do nothing else meanwhile.
+A few small operations can address paths in many large objects, and every replica blocks while it evaluates them. A
+larger value allows more per transaction; a smaller one shortens the stalls.
 """
 
 Step = tuple[Operation, Path, bytes]
-"""One write to an object: what to do, where, and the packed value."""
+"""One write to an object: the operation, the path inside the object, and the serialized operand."""
 
 
 class Room:
-    """How much the writes of one transaction may still unpack and create, whatever becomes of it."""
+    """The budget of bytes that one transaction's writes may still deserialize or create, even if discarded later."""
 
     __slots__ = ("_left", "_size_bytes_max")
 
@@ -39,7 +40,7 @@ class Room:
         self._left = self._size_bytes_max = max(EVALUATED_SIZE_BYTES_MAX, size_bytes_max)
 
     def take(self, size_bytes: int) -> None:
-        """Raises ``TooLarge``."""
+        """Charge ``size_bytes`` to the budget. Raises ``TooLarge`` if this exceeds it."""
         self._left -= size_bytes
         if self._left < 0:
             raise TooLarge(
@@ -49,7 +50,7 @@ class Room:
 
 
 def read_packed(packed: bytes | None, path: Path) -> tuple[Value, bool]:
-    """(value at ``path``, whether anything is there). Raises ``WrongType``."""
+    """Return (the value at ``path`` in a serialized object, whether it exists). Raises ``WrongType``."""
     if packed is None:
         return None, False
     value = get_at(unpack(packed), path)
@@ -57,7 +58,7 @@ def read_packed(packed: bytes | None, path: Path) -> tuple[Value, bool]:
 
 
 def replace(operation: Operation, operand: bytes, size_bytes_max: int) -> bytes | None:
-    """The packed object after a ``set`` or ``delete`` of the whole. Raises ``TooLarge``."""
+    """Return the serialized object after a whole-object ``set``, or None after a ``delete``. Raises ``TooLarge``."""
     if operation == "delete":
         return None
     if len(operand) > size_bytes_max:
@@ -66,15 +67,15 @@ def replace(operation: Operation, operand: bytes, size_bytes_max: int) -> bytes 
 
 
 def evaluate(packed: bytes | None, steps: Sequence[Step], size_bytes_max: int, room: Room) -> bytes | None:
-    """The packed object after some writes, None when it is gone. What it comes to is a function of the arguments.
+    """Apply writes to a serialized object, and return the serialized result, or None if it is deleted.
 
-    The same as one after the other, but that the size is checked at the end: it is unpacked for the first step that
-    looks inside, and packed after the last, so that many steps cost little more than one. What is stored was checked
-    when it came; only what a step adds is looked at. Raises ``WrongType``, ``BadRequest`` (a sum beyond 64 bits, a path
-    or a nesting that cannot be) and ``TooLarge``.
+    The result is deterministic, and the same as that of applying the steps one by one, except that the size is checked
+    only at the end. The object is deserialized for the first step that needs it and serialized after the last, so many
+    steps cost little more than one. Stored data was validated when it was written, so only the data that a step adds is
+    validated. Raises ``WrongType``, ``BadRequest`` (a sum beyond 64 bits, an invalid path or nesting) and ``TooLarge``.
     """
     root: Value = None
-    unpacked = False  # then ``root`` is the object, and ``packed`` is not
+    unpacked = False  # While true, ``root`` holds the current object and ``packed`` is outdated.
     for operation, path, operand in steps:
         if not path and operation != "add":
             packed, unpacked = replace(operation, operand, size_bytes_max), False
@@ -92,10 +93,10 @@ def evaluate(packed: bytes | None, steps: Sequence[Step], size_bytes_max: int, r
             root = delete_at(root, path)
             continue
         if path and (nulls := padding(root, path)):
-            if nulls > size_bytes_max:  # each has a byte, packed
+            if nulls > size_bytes_max:  # Each null takes one byte when serialized.
                 raise TooLarge(f"the value has more than {nulls} bytes packed; at most {size_bytes_max} are allowed")
             room.take(nulls)
         value = unpack(operand)
         root = set_at(root, path, value) if operation == "set" else add_at(root, path, value)
-        check_value(value, len(path))  # a sum is nested as deep as what was added
+        check_value(value, len(path))  # A sum is nested as deeply as the value that was added.
     return pack_checked(root, size_bytes_max) if unpacked else packed

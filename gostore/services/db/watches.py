@@ -1,27 +1,27 @@
-"""Watches, at the nodes: long polls of the leaders. What they promise is written in :mod:`gostore.client.watch`.
+"""The server side of watches: long polls at the shard leaders. :mod:`gostore.client.watch` states their guarantees.
 
 Theory of operation
 ===================
 
-A poll asks one node for the changes of a range of keys after a position in each of some shards. The node answers at
-once when there are any; otherwise the poll is *parked*, and answered with the next change, or with "nothing new up to
-index ..." when its time is over. The position is the client's, and a node remembers nothing between two polls. So a
-watch costs a node what it asks and no more, it moves to another leader by asking there, and a client that does not
-come back leaves nothing behind. Without watchers, an entry that is applied finds an empty dictionary.
+A poll asks one node for the changes to a key range after a given position in each of several shards. If there are any,
+the node replies immediately. Otherwise the poll is *parked* until the next change, or until it times out with "nothing
+new up to index ...". The client keeps the position, and the node keeps no state between polls. So a watch costs a node
+only its polls, it moves to a new leader simply by polling there, and a client that disappears leaves nothing behind.
+Without watchers, applying an entry costs only a check of an empty dictionary.
 
-*What is delivered is committed*, because only what was applied is looked at. It is read from the history of the store
-(:meth:`Store.written`), which is bounded, and which every replica that applied the same entries holds alike: the next
-leader goes on from the last version delivered. One that began with a snapshot in between has no history before it, and
-asks the other replicas. Only if none of them has kept it, there is a gap (``Compacted``).
+*Safety: only committed changes are delivered*, because only applied entries are read. They come from the store's
+bounded history (:meth:`Store.written`), which is the same on all replicas that applied the same entries. A new leader
+therefore continues from the last version delivered. A leader that was restored from a snapshot in the meantime has no
+earlier history, and asks the other replicas. There is a gap (``Compacted``) only if none of them has it.
 
-*What is committed is delivered soon.* A read barrier opens every poll, so that a deposed leader that does not know it
-can keep a watcher waiting for one poll, and no longer. (With ``primary_backup`` it can for as long as it does not know
-it: its barrier sends no message, as for its reads.)
+*Liveness: committed changes are delivered soon.* Every poll begins with a read barrier, so a leader that is unaware
+that it was deposed can stall a watcher for at most one poll. (With ``primary_backup`` it can do so for as long as it is
+unaware, because that policy's barrier sends no message.)
 
-*Positions* are (index, skip): everything up to the index, and the first ``skip`` changes after it. The second number
-is 0, except where an answer had to be cut inside one large transaction. A parked poll moves on over entries that do not
-concern it, so that the history may forget them. It is answered before its replica becomes another state (a snapshot,
-or nothing): its client then knows how far it was, and is nowhere behind a copy that was made from here.
+A *position* is (index, skip): it covers everything up to the index, plus the first ``skip`` changes after it. ``skip``
+is 0 unless a reply had to be truncated inside a large transaction. A parked poll advances past entries that do not
+concern it, so that the history may discard them. It is answered before its replica takes a snapshot, restores one or is
+cleared. Its client then knows its position, and is never behind a copy that was made from this replica.
 """
 
 from __future__ import annotations
@@ -48,31 +48,33 @@ if TYPE_CHECKING:
     from gostore.services.db.shard import Shard
 
 POLLS_MAX: Final = 512
-"""Polls at a node at a time; more are refused as unavailable. One watch has at most one for each shard."""
+"""The maximum concurrent polls on one node; further ones fail as unavailable. A watch has at most one per shard."""
 
 WAIT_S_MAX: Final = 30.0
-"""The longest that a poll may ask to wait."""
+"""The maximum seconds that a poll may ask to wait for a change."""
 
 BARRIER_S: Final = 1.0
-"""For the read barrier of a poll. A shard without a quorum keeps the others of the same poll waiting so long."""
+"""The timeout in seconds of a poll's read barrier. A shard without a quorum delays the poll's other shards so long."""
 
 KEPT_S: Final = 0.5
-"""For another replica to say what it has kept."""
+"""The timeout in seconds for fetching, from another replica, changes that are missing from the local history."""
 
 ANSWER_CHANGES_MAX: Final = 1024
 ANSWER_SIZE_BYTES_MAX: Final = 1024 * 1024
-"""Of one answer, over all of its shards; one change always fits."""
+"""The maximum size of the reply to one poll, over all of its shards. At least one change is always returned."""
 
 _CHANGE_OVERHEAD_BYTES: Final = 16
 
 Answer = list[Any]
-"""[shard, null, index, skip, [[key, version, packed or null], ...]], or [shard, error]."""
+"""One shard's reply to a poll: [shard, null, index, skip, [[key, version, packed or null], ...]] or [shard, error]."""
 
 
 class Poll:
-    """``since``: shard -> (index, skip). ``answers``: of shards that found something; the first one ends ``woken``.
+    """One long poll for the changes to a key range in several shards.
 
-    ``count``, ``size_bytes``: of the changes in its answers up to now.
+    ``since`` maps each shard to the client's position (index, skip). ``answers`` holds the replies of the shards that
+    have woken the poll; the first one resolves the future ``woken``. ``count`` and ``size_bytes`` total the changes
+    collected so far.
     """
 
     __slots__ = ("answers", "container", "count", "end", "since", "size_bytes", "start", "woken")
@@ -88,31 +90,31 @@ class Poll:
 
 
 class Watches:
-    """The polls of one shard at one node."""
+    """Answers and parks the watch polls for one replica of a shard."""
 
     def __init__(self, shard: Shard) -> None:
         self._shard = shard
         self.parked: dict[Poll, None] = {}
 
     async def serve(self, function: str, container: str, more: list[Any], deadline_s: float) -> list[Any]:
-        """What another node asks."""
+        """Serve another node's request for this replica's current ``position``, or for the changes it has ``kept``."""
         match function, more:
             case "position", []:
                 return await self.position(container, deadline_s)
             case "kept", [str(start), str() | None as end, int(index), int(skip)] if min(index, skip) >= 0:
-                # What this replica has applied is committed, whoever leads.
+                # No read barrier is needed: whichever node leads, everything applied here is committed.
                 return self.answer(Poll(container, start, end, {self._shard.number: (index, skip)}))
         raise BadRequest(f"{function!r} of shard {self._shard.number}: wrong types of arguments")
 
     async def position(self, container: str, deadline_s: float) -> list[Any]:
-        """[the index up to which everything is known, the oldest one from which changes are kept, this node]."""
+        """Return [last applied index, oldest index from which changes are kept, this node], after a read barrier."""
         await self._shard.replication.read_barrier(deadline_s)
         self._check_dropped(container)
         machine = self._shard.machine
         return [machine.applied, machine.store.history_floor, self._shard.name]
 
     async def admit(self, deadline_s: float) -> GoStoreError | None:
-        """Why this node may not answer for the shard; None: it may."""
+        """Run a read barrier. Return the error that prevents this node from answering a poll, or None."""
         try:
             await self._shard.replication.read_barrier(deadline_s)
         except GoStoreError as error:
@@ -120,14 +122,14 @@ class Watches:
         return None
 
     def answer(self, poll: Poll) -> Answer:
-        """What there is at this moment. This node is the leader, or the poll was parked here."""
+        """Return this shard's reply to a poll, with the changes so far. This node must lead or have parked the poll."""
         number = self._shard.number
         try:
             self._check_dropped(poll.container)
-            index, skip, found = self._collect(poll)
+            index, skip, changes = self._collect(poll)
         except GoStoreError as error:
             return [number, error.to_wire()]
-        return [number, None, index, skip, [[one.key, one.index, one.packed] for one in found]]
+        return [number, None, index, skip, [[change.key, change.index, change.packed] for change in changes]]
 
     def _check_dropped(self, container: str) -> None:
         if self._shard.machine.is_dropped(container):
@@ -138,7 +140,7 @@ class Watches:
         machine, number = self._shard.machine, self._shard.number
         index, skip = poll.since[number]
         if index > machine.applied:
-            # Of a leader that was not deposed: what had been delivered is lost.
+            # If this leader was not deposed, changes that were already delivered have been lost.
             raise Compacted(
                 f"shard {number} at {self._shard.name} ends at index {machine.applied} and knows nothing of {index}",
                 ahead=True,
@@ -148,33 +150,33 @@ class Watches:
             index, key, packed = written[last]
             size = poll.size_bytes + len(key) + len(packed or b"") + _CHANGE_OVERHEAD_BYTES
             if poll.count and (poll.count >= ANSWER_CHANGES_MAX or size > ANSWER_SIZE_BYTES_MAX):
-                return index - 1, sum(one.index == index for one in written[:last]), written[skip:last]
+                return index - 1, sum(change.index == index for change in written[:last]), written[skip:last]
             poll.count, poll.size_bytes = poll.count + 1, size
         return machine.applied, 0, written[skip:]
 
-    # parking
+    # Parking polls
 
     def park(self, poll: Poll) -> None:
-        """There is nothing for it up to now."""
+        """Register a poll that has no changes yet, to be woken by the next relevant entry."""
         self.parked[poll] = None
         poll.since[self._shard.number] = (self._shard.machine.applied, 0)
 
     def notice(self, index: int) -> None:
-        """The entry ``index`` was applied."""
+        """Wake the parked polls that the newly applied entry ``index`` concerns, and advance the others past it."""
         machine, number = self._shard.machine, self._shard.number
         for poll in tuple(self.parked):
             try:
                 dropped = machine.is_dropped(poll.container)
                 concerned = dropped or machine.store.written(poll.container, poll.start, poll.end, index - 1)
             except Compacted:
-                concerned = True  # its answer says so; an entry is never stopped by who watches
+                concerned = True  # Report the gap in the poll's reply. A watcher must never make an entry fail.
             if concerned:
                 self._wake(poll)
             else:
                 poll.since[number] = (index, 0)
 
     def flush(self) -> None:
-        """Answer all who wait, with what there is."""
+        """Answer all parked polls now with the changes so far."""
         for poll in tuple(self.parked):
             self._wake(poll)
 
@@ -186,7 +188,10 @@ class Watches:
 
 
 class Polls:
-    """All polls at one node. ``ask(node, shard, function, args, timeout_s)``: another node, about a shard."""
+    """Runs the watch polls of one node across its shards.
+
+    ``ask(node, shard, function, args, timeout_s)`` calls a function on another node's replica of a shard.
+    """
 
     def __init__(self, env: Env, shards: Sequence[Shard], ask: Callable[..., Awaitable[Any]]) -> None:
         self._env = env
@@ -197,10 +202,11 @@ class Polls:
     async def changes(
         self, container: str, start: str, end: str | None, since: Sequence[Any], until_s: float, deadline_s: float
     ) -> list[Answer]:
-        """One answer for each shard of ``since``, a list of [shard, index, skip].
+        """Long-poll for changes, and return one reply for each shard in ``since``, a list of [shard, index, skip].
 
-        When there is something new in any of them, or at ``until_s``; loop times. Raises ``BadRequest``, and
-        ``Unavailable`` when there are too many polls. ``NotOwner`` and the like are answers of the shard concerned.
+        Returns as soon as any of the shards has a change, or at ``until_s``. Both times are in event-loop time. Raises
+        ``BadRequest``, and ``Unavailable`` if there are too many polls. Errors such as ``NotOwner`` are returned as the
+        reply of the shard concerned.
         """
         poll = Poll(container, start, end, self._positions(since))
         if self._running >= POLLS_MAX:
@@ -212,16 +218,18 @@ class Polls:
             self._running -= 1
 
     def _positions(self, since: Sequence[Any]) -> dict[int, tuple[int, int]]:
-        found: dict[int, tuple[int, int]] = {}
-        for one in since:
-            match one:
+        positions: dict[int, tuple[int, int]] = {}
+        for position in since:
+            match position:
                 case [int(shard), int(index), int(skip)] if 0 <= shard < len(self._shards) and min(index, skip) >= 0:
-                    found[shard] = (index, skip)
+                    positions[shard] = (index, skip)
                 case _:
-                    raise BadRequest(f"since: {one!r:.100} is not [shard, index, skip] of {len(self._shards)} shards")
-        if not found:
+                    raise BadRequest(
+                        f"since: {position!r:.100} is not [shard, index, skip] of {len(self._shards)} shards"
+                    )
+        if not positions:
             raise BadRequest("since = []: name a shard, as [shard, index, skip]")
-        return found
+        return positions
 
     async def _run(self, poll: Poll, until_s: float, deadline_s: float) -> list[Answer]:
         shards = [self._shards[number] for number in poll.since]
@@ -244,22 +252,26 @@ class Polls:
 
     def _first(self, shard: Shard, poll: Poll, error: GoStoreError | None) -> Answer:
         if error is None and shard.replication.role != "primary":
-            # It lost the lead while others of the poll were asked.
+            # This node lost the leadership during the read barriers of the poll's other shards.
             owner = shard.replication.primary
             error = NotOwner(f"shard {shard.number}: its leader is {owner}", owner=owner)
         return shard.watches.answer(poll) if error is None else [shard.number, error.to_wire()]
 
     async def _without_gap(self, poll: Poll, answers: list[Answer]) -> list[Answer]:
-        """The answers; or, if a shard has a gap here and not at another replica, the answer of that one.
+        """Return ``answers``, unless a shard's local history has a gap that another replica can fill.
 
-        Its changes fill the message, so the other shards have to be asked again.
+        In that case, return that replica's reply, and empty replies for the other shards. Its changes may fill the
+        message, so the client has to poll the other shards again.
         """
         for number, error, *_ in answers:
             shard = self._shards[number]
             if error is None or shard.replication.role != "primary" or not self._has_gap(shard, error_from_wire(error)):
                 continue
-            if (told := await self._kept_elsewhere(shard, poll)) is not None:
-                return [told, *([other, None, *since, []] for other, since in poll.since.items() if other != number)]
+            if (remote_answer := await self._kept_elsewhere(shard, poll)) is not None:
+                return [
+                    remote_answer,
+                    *([other, None, *since, []] for other, since in poll.since.items() if other != number),
+                ]
         return answers
 
     @staticmethod
@@ -274,15 +286,17 @@ class Polls:
             if name == self._env.name:
                 continue
             try:
-                told: Answer = await self._ask(name, shard.number, "kept", args, KEPT_S)
+                answer: Answer = await self._ask(name, shard.number, "kept", args, KEPT_S)
             except GoStoreError as error:
-                self._env.log.debug("shard %d: nothing for a watch from %s: %s", shard.number, name, error)
+                self._env.log.debug(
+                    "shard %d: could not fetch a watch's changes from %s: %s", shard.number, name, error
+                )
                 continue
-            if told[1] is None and (told[2], told[3]) > since:
-                return told
+            if answer[1] is None and (answer[2], answer[3]) > since:
+                return answer
         return None
 
     def end(self) -> None:
-        """Answer all: this node stops."""
+        """Answer all parked polls, because this node is stopping."""
         for shard in self._shards:
             shard.watches.flush()

@@ -1,5 +1,5 @@
-"""The replication policies for teaching: ``primary_backup`` and ``quorum``. Production shards use ``..raft``.
+"""The teaching replication policies ``primary_backup`` and ``quorum``, whose guarantees are weaker than Raft's.
 
-They are complete policies of the store, not short sketches, because lessons compare them with ``raft`` in the same
-cluster, with the same seed, faults and checks.
+The default policy is :mod:`gostore.services.db.raft`. These two are complete policies, not short sketches, because the
+course compares them with ``raft`` in the same cluster, with the same seed, faults and checks.
 """

@@ -1,12 +1,12 @@
-"""The replication policy ``primary_backup``, a lesson: a primary that answers reads without asking the others.
+"""The teaching replication policy ``primary_backup``: the primary serves reads locally, so reads can be stale.
 
-Writes take the way that they take in :mod:`gostore.services.db.raft`: the leader of the shard's group, which this
-policy calls its *primary*, sends them to the backups, and a majority must have them on disk. A primary that others have
-replaced can therefore not write any more.
+Writes work as in :mod:`gostore.services.db.raft`. The leader of the shard's group, which this policy calls the
+*primary*, sends them to the backups, and a majority must have them on disk. A deposed primary therefore cannot commit
+writes.
 
-Reads are the lesson. The primary answers them from its own state, as in Alsberg and Day, "A Principle for Resilient
-Sharing of Distributed Resources" (ICSE 1976). That needs no message, and is wrong when the primary was cut off and does
-not know yet that another one has taken its place: the client reads a value that was overwritten.
+The lesson is about reads. The primary answers them from its own state, as in Alsberg and Day, "A Principle for
+Resilient Sharing of Distributed Resources" (ICSE 1976). This needs no message, but is not linearizable: a partitioned
+primary that does not yet know that it was replaced returns values that have been overwritten.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from gostore.services.db.raft import RaftReplication
 
 
 class PrimaryBackup(RaftReplication):
-    """Raft, but for the question to the majority before a read."""
+    """Raft replication in which the leader serves reads without confirming its leadership with a majority."""
 
     async def read_barrier(self, deadline_s: float) -> None:
         if self.role != "primary":

@@ -1,46 +1,47 @@
-"""The replication policy ``quorum``, a lesson: no leader, N copies, W for a write, R for a read.
+"""The teaching replication policy ``quorum``: leaderless replication with N replicas and quorums of sizes W and R.
 
 Theory of operation
 ===================
 
-After Dynamo (DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007, sections 4.3 to 4.7), as
-far as that fits a log. The N replicas of a shard are its owners on the ring (``ring.replicas``), and *any* of them
-serves a request:
+The design follows Dynamo (DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007, sections 4.3
+to 4.7) as far as that fits a log. The N replicas of a shard are its owners on the ring (``ring.replicas``), and *any*
+of them can serve a request.
 
-*Writes.* The replica gives the command a stamp of its hybrid logical clock (Kulkarni et al., "Logical Physical Clocks",
-OPODIS 2014), which is later than all stamps that it knows. It logs and applies the command, sends it to all other
-replicas, and acknowledges it when W replicas, including itself, have *synced* it (``db.write_quorum``). A write with
-fewer acknowledgements is reported as failed or unknown. It is not undone.
+*Writes.* The replica gives the command a timestamp from its hybrid logical clock (Kulkarni et al., "Logical Physical
+Clocks", OPODIS 2014), which is later than all timestamps that it knows. It logs and applies the command and sends it to
+all other replicas. It acknowledges the write when W replicas, including itself, have *synced* it (``db.write_quorum``).
+A write with fewer acknowledgements is reported as failed or unknown, but is not rolled back.
 
-*Reads.* The replica asks the others for their commands, waits for R - 1 answers (``db.read_quorum``), adds the commands
-that it lacks, and reads its own state. If an answer shows that the other replica lacks commands, it gets them: this is
-*read repair*.
+*Reads.* The replica asks the others for their commands, waits for R - 1 replies (``db.read_quorum``), adds the commands
+that it lacks, and reads its own state. If a reply shows that the other replica lacks commands, they are sent to it.
+This is *read repair*.
 
-*One order.* A replica executes commands in the order of their stamps. For a late command, it returns to an earlier
-checkpoint and executes everything after it again (the undo and redo of Terry et al., "Managing Update Conflicts in
-Bayou", SOSP 1995). The last writer of each key therefore wins, and replicas with the same commands are equal. Their
-version vectors (see ``stamped``) show which commands they lack.
+*Total order.* A replica executes commands in timestamp order. When a command arrives late, the replica rolls back to an
+earlier checkpoint and executes everything after it again (the undo and redo of Terry et al., "Managing Update Conflicts
+in Bayou", SOSP 1995). So the last writer of each key wins, and replicas with the same commands have the same state.
+Their version vectors (:mod:`gostore.services.db.lessons.stamped`) show which commands they lack.
 
-*Anti-entropy.* About every second, each replica compares vectors with another one, and each sends what the other lacks.
-A replica that is new on the ring, or was restarted, first does this with all others that are online. A replica that is
-no longer on the ring gives its commands to those that are, and then deletes them: this replaces *hinted hand-off*. The
-ring has only online nodes. Quorums are therefore *sloppy*, as in Dynamo: two quorums of different views may have no
-replica in common.
+*Anti-entropy.* About once per second, each replica compares version vectors with another, and each sends the commands
+that the other lacks. A replica that is new on the ring, or has restarted, first does this with all other online
+replicas. A replica that is no longer an owner sends its commands to the owners and then deletes them; this replaces
+*hinted hand-off*. The ring contains only online nodes. Quorums are therefore *sloppy*, as in Dynamo: quorums from
+different views may not overlap.
 
-What it promises: an acknowledged write is on W disks, and survives restarts and power cuts. Replicas that can reach one
-another become equal. With R + W > N and one view of the ring, a read sees every write that was acknowledged before it,
-unless a write with a later stamp has replaced it.
+Guarantees: an acknowledged write is on W disks, and survives restarts and power failures. Replicas that can reach each
+other converge. With R + W > N and a single view of the ring, a read sees every write that was acknowledged before it,
+unless a write with a later timestamp has replaced it.
 
-What it does *not*:
+Limitations:
 
-* It is not linearizable. With R + W <= N, reads may be stale. Even with R + W > N, a read may see a write that fewer
-  than W replicas have, and the next read may not see it.
-* Acknowledged updates can be lost: the later *stamp* wins, not the later write. A node with a slow clock that does not
-  know the previous write gives its own write an earlier stamp. The result that its client received is then wrong.
-* Transactions are not isolated. The serving replica finds conflicts only among the commands that it knows. Two
-  conflicting transactions may therefore both be acknowledged, and one has no effect when the stamps are merged. Of a
-  transaction across shards, one half may remain.
-* It does not run without end: the log is never compacted, and a shard is full after :data:`LOG_ENTRIES_MAX` commands.
+* It is not linearizable. With R + W <= N, reads may be stale. Even with R + W > N, one read may see a write that fewer
+  than W replicas have, and the next read may not.
+* Acknowledged updates can be lost, because the later *timestamp* wins, not the later write. A node with a slow clock
+  that does not know the previous write gives its own write an earlier timestamp. The result that its client received is
+  then wrong.
+* Transactions are not isolated. The serving replica detects conflicts only among the commands that it knows. Two
+  conflicting transactions may therefore both be acknowledged, and one loses its effect when the logs are merged. A
+  cross-shard transaction may be applied only in part.
+* It cannot run indefinitely: the log is never compacted, and a shard is full after :data:`LOG_ENTRIES_MAX` commands.
 """
 
 from __future__ import annotations
@@ -68,41 +69,43 @@ from gostore.services.db.lessons.stamped import (
 from gostore.services.db.replication import Group, ShardStatus, together
 
 QUORUM_FROM: Final = 1 << 18
-"""Number of the first shard's log in the node's log."""
+"""The group id of shard 0 in the node's write-ahead log under the policy ``quorum``. Shard n has this id plus n."""
 
 LOG_ENTRIES_MAX: Final = 20_000
 LOG_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Limits for one shard, in memory and on the disk. They are sufficient for lessons, and keep restarts short."""
+"""The maximum size of one shard's log, in memory and on disk. It suffices for teaching and keeps restarts short."""
 
 CHECKPOINT_ENTRIES: Final = 64
-"""Commands between two checkpoints. More: fewer copies of the state; fewer: less is executed again."""
+"""The number of commands between two checkpoints. More saves copies of the state; fewer shortens a re-execution."""
 CHECKPOINTS_MAX: Final = 4
-"""Checkpoints in memory. A command that belongs before all of them makes the node execute the whole log again."""
+"""The maximum checkpoints kept in memory. A late command older than all of them forces a replay of the whole log."""
 
 SEND_TIMEOUT_S: Final = 2.0
-"""Time for one message. A silent replica catches up by anti-entropy when it returns."""
+"""The timeout in seconds of one message. A replica that misses it catches up through anti-entropy."""
 
 IN_FLIGHT_MAX: Final = 4096
-"""Messages of one shard that this node may have under way. More requests are refused as unavailable."""
+"""The maximum messages that this node has in flight for one shard. Further requests fail as unavailable."""
 
 ANTI_ENTROPY_S: Final = (0.5, 1.0)
-"""Pause between two exchanges of a replica, also after a failure: random, from, to. Shorter: replicas are stale for
-less time."""
+"""The range of the random pause, in seconds, between a replica's anti-entropy exchanges, also after a failure.
+
+With a shorter pause, replicas are stale for less time.
+"""
 
 
 TAG_BITS: Final = 8
-"""The last bits of a stamp identify the node, so that two nodes hardly ever create the same stamp."""
+"""The number of low timestamp bits that identify the node, so that two nodes rarely create the same timestamp."""
 
 
 def tagged(stamp: int, name: str) -> int:
-    """The first stamp, from this one on, that ends with the bits of this node."""
+    """Return the first timestamp at or after ``stamp`` whose low bits are the hash of the node's ``name``."""
     size = 1 << TAG_BITS
     return stamp + (xxh3_64_intdigest(name.encode()) - stamp) % size
 
 
 @dataclass(slots=True)
 class _Checkpoint:
-    """The state after the first ``entries`` of the log. ``index``: that of the last one."""
+    """A snapshot of the state after the first ``entries`` log entries. ``index`` is that of the last of them."""
 
     entries: int
     index: int
@@ -110,7 +113,7 @@ class _Checkpoint:
 
 
 class _Tally:
-    """Waits for ``needed`` of ``asked`` answers. ``future``: whether they arrived."""
+    """Counts replies towards a quorum. ``future`` resolves to whether ``needed`` of ``asked`` requests succeeded."""
 
     def __init__(self, needed: int, asked: int) -> None:
         self.future: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
@@ -134,14 +137,14 @@ class _Tally:
 
 
 class Quorum:
-    """One replica of a shard without a leader: W replicas confirm a write, and R are asked for a read."""
+    """One replica of a leaderless shard: a write needs W acknowledgements, and a read consults R replicas."""
 
     def __init__(self, group: Group) -> None:
         self._group = group
-        self._number = QUORUM_FROM + group.shard  # number of its log in the node's log
+        self._number = QUORUM_FROM + group.shard  # The shard's group id in the node's write-ahead log.
         self._log = StampedLog()
         self._clock = HybridClock()
-        self._lives = 0
+        self._origin_count = 0
         self._origin = ""
         self._applied = 0  # number of applied entries
         self._index = 0  # index of the last applied entry
@@ -158,23 +161,23 @@ class Quorum:
         self._open()
 
     def _open(self) -> None:
-        """Replay the log on the disk."""
+        """Load the shard's entries from the node's write-ahead log."""
         for record in self._group.wal.records(self._number):
             entry = unpack_entry(record.payload)
             self._log.add(entry)
             self._clock.last = max(self._clock.last, entry.stamp)
-        self._begin_life()
+        self._new_origin()
 
-    def _begin_life(self) -> None:
-        """Use a new origin from now on, because entries with the former one may be missing on this node's own disk."""
-        self._lives += 1
-        self._origin = f"{self._group.name}.{self._group.incarnation}.{self._lives}"
+    def _new_origin(self) -> None:
+        """Switch to a new origin id, because this node's own disk may lack entries that it created with the old one."""
+        self._origin_count += 1
+        self._origin = f"{self._group.name}.{self._group.incarnation}.{self._origin_count}"
 
     async def start(self) -> None:
         self._apply_from(0)
         self._group.env.tasks.start(self._tend_forever(), name=f"db-tend-{self._group.shard}")
 
-    # the cluster
+    # Membership changes
 
     def on_view(self, view: View) -> None:
         owners = self._group.owners(view)
@@ -183,7 +186,7 @@ class Quorum:
             me = self._group.name
             self._ready = self._ready and me in before and me in owners
             if self._ready:
-                # Drivers of transactions across shards may have failed.
+                # Recover cross-shard transactions, whose drivers may have failed.
                 self._group.machine.serving()
         self._look.set()
 
@@ -197,7 +200,7 @@ class Quorum:
         return [name for name in self._others if name in online]
 
     def _check(self, needed: int, what: str) -> None:
-        """Raises if this replica must not serve a request that needs this number of replicas."""
+        """Raise ``NotOwner`` or ``Unavailable`` unless this replica can serve a request with a quorum of ``needed``."""
         shard, name = self._group.shard, self._group.name
         if name not in self._owners:
             owner = self._owners[0] if self._owners else None
@@ -212,7 +215,7 @@ class Quorum:
         if self._in_flight >= IN_FLIGHT_MAX:
             raise Unavailable(f"shard {shard}: {IN_FLIGHT_MAX} messages are in flight already: try again later")
 
-    # writes
+    # Writes
 
     async def propose(self, payload: bytes, deadline_s: float) -> Any:
         needed = self._group.write_quorum
@@ -222,7 +225,7 @@ class Quorum:
         try:
             self._take([entry], quiet=False)
             await self._replicate(entry, needed, deadline_s)
-            # The outcome in the present order. An earlier command may have arrived meanwhile and changed it.
+            # Return the outcome in the current order. A command with an earlier timestamp may have changed it.
             return self._outcomes[entry.name]
         finally:
             del self._outcomes[entry.name]
@@ -278,7 +281,7 @@ class Quorum:
             self._in_flight -= 1
             tally.note(synced)
 
-    # reads
+    # Reads
 
     async def read_barrier(self, deadline_s: float) -> None:
         needed, shard, others = self._group.read_quorum, self._group.shard, self._others
@@ -312,12 +315,12 @@ class Quorum:
         finally:
             self._in_flight -= 1
 
-    # messages between replicas
+    # Messages between replicas
 
     async def _send(self, entries: list[Stamped], name: str) -> Vector:
-        """Send entries.
+        """Send entries to a replica, and return its version vector after it has synced them.
 
-        Returns the vector of the replica after its sync. It ignores entries if it lacks earlier ones.
+        The replica ignores entries whose predecessors it lacks.
         """
         heads, data = to_wire(entries)
         reply: Reply = await self._group.send(name, ["push", heads], data, SEND_TIMEOUT_S)
@@ -325,17 +328,20 @@ class Quorum:
         return vector
 
     async def _give(self, name: str, theirs: Vector) -> Vector:
-        """Send the entries that a replica with this vector lacks. Returns its vector afterwards."""
+        """Send a replica the entries that its version vector ``theirs`` lacks, and return its new vector."""
         while entries := self._log.lacking(theirs):
             before, theirs = theirs, await self._send(entries, name)
             if theirs == before:
-                break  # it was cleared meanwhile, or refuses them
+                break  # The replica was cleared meanwhile, or rejects the entries.
         return theirs
 
-    async def _pull(self, name: str, word: str) -> Vector:
-        """Get the entries that this replica lacks from another one; returns its vector. ``read``: only if it serves."""
+    async def _pull(self, name: str, kind: str) -> Vector:
+        """Fetch the entries that this replica lacks from another one, and return that replica's version vector.
+
+        ``kind`` is "pull", or "read" if the other replica may answer only while it serves requests.
+        """
         while True:
-            reply: Reply = await self._group.send(name, [word, self._log.vector], b"", SEND_TIMEOUT_S)
+            reply: Reply = await self._group.send(name, [kind, self._log.vector], b"", SEND_TIMEOUT_S)
             heads, theirs = reply.value
             self._take(from_wire(heads, bytes(reply.data)))
             if not heads or self._log.covers(theirs):
@@ -343,7 +349,7 @@ class Quorum:
                 return vector
 
     async def _exchange(self, name: str) -> bool:
-        """Exchange entries until both replicas have the same ones, on their disks. Returns whether this succeeded."""
+        """Exchange entries with a replica until both have the same ones on disk, and return whether this succeeded."""
         try:
             theirs = await self._pull(name, "pull")
             await self._group.wal.sync()
@@ -362,47 +368,47 @@ class Quorum:
                 await self._group.wal.sync()
                 self._look_if_former()
                 return Reply(vector)
-            case ["pull" | "read" as word, dict(vector)]:
-                if word == "read":
+            case ["pull" | "read" as kind, dict(vector)]:
+                if kind == "read":
                     self._check(1, "read")
                 heads, payloads = to_wire(self._log.lacking(vector))
                 return Reply([heads, self._log.vector], payloads)
         raise BadRequest(f"shard {self._group.shard}: not a message of quorum: {message!r:.100}")
 
-    # the log and the state
+    # The log and the state
 
     def _take(self, entries: Iterable[Stamped], *, quiet: bool = True) -> None:
-        """Log new entries and apply them. They are on the disk after the next ``wal.sync()``.
+        """Log and apply the new ones among ``entries``. They are durable after the next ``wal.sync()``.
 
-        ``quiet``: another node serves them. Raises the errors of the node's log.
+        ``quiet`` means that another node serves these commands, so this one applies them as a backup. Raises the errors
+        of the write-ahead log.
         """
         wal, first = self._group.wal, None
         try:
             for entry in entries:
                 if self._log.is_next(entry):
                     wal.append(self._number, 0, wal.last_index(self._number) + 1, pack_entry(entry))
-                    place = self._log.add(entry)
-                    first = place if first is None else min(first, place)
+                    position = self._log.add(entry)
+                    first = position if first is None else min(first, position)
                     self._clock.last = max(self._clock.last, entry.stamp)
         finally:
             if first is not None:
                 self._apply_from(first, quiet=quiet)
 
-    def _apply_from(self, place: int, *, quiet: bool = True) -> None:
-        """Execute the entries from this place on, in the order of their stamps."""
-        if place < self._applied:
-            self._go_back(place)
+    def _apply_from(self, position: int, *, quiet: bool = True) -> None:
+        """Execute the entries from this log position on in timestamp order, rolling back first if necessary."""
+        if position < self._applied:
+            self._roll_back(position)
         machine, entries = self._group.machine, self._log.entries
         self._quiet = quiet
         try:
             while self._applied < len(entries):
                 entry = entries[self._applied]
-                index = max(entry.stamp, self._index + 1)  # depends on the order alone, and increases
+                index = max(entry.stamp, self._index + 1)  # It increases strictly and depends only on the order.
                 try:
                     outcome = machine.apply(index, entry.payload)
                 except Exception as error:
-                    # The entry fails at every replica. A replica that skipped it would differ from the others: stop the
-                    # node, and raise the error.
+                    # The entry fails on every replica. Skipping it would make this replica diverge, so stop the node.
                     self._group.env.fatal(f"shard {self._group.shard}: entry {entry.name} cannot be applied: {error}")
                     raise
                 self._applied, self._index = self._applied + 1, index
@@ -414,15 +420,15 @@ class Quorum:
         finally:
             self._quiet = False
 
-    def _go_back(self, place: int) -> None:
-        """Restore the latest checkpoint before the entry at this place."""
+    def _roll_back(self, position: int) -> None:
+        """Restore the latest checkpoint before the entry at this log position."""
         self._late += 1
-        self._checkpoints = [checkpoint for checkpoint in self._checkpoints if checkpoint.entries <= place]
+        self._checkpoints = [checkpoint for checkpoint in self._checkpoints if checkpoint.entries <= position]
         start = self._checkpoints[-1] if self._checkpoints else _Checkpoint(0, 0, [])
         self._group.machine.restore(start.pieces)
         self._applied, self._index = start.entries, start.index
 
-    # catching up, anti-entropy, leaving
+    # Catching up, anti-entropy and leaving
 
     async def _tend_forever(self) -> None:
         while True:
@@ -441,7 +447,7 @@ class Quorum:
                 await self._pause()
 
     async def _pause(self) -> None:
-        """Wait for a pause, or until there is a new view."""
+        """Wait for a random anti-entropy interval, or until there is a new view."""
         try:
             async with asyncio.timeout(self._group.env.rng.uniform(*ANTI_ENTROPY_S)):
                 await self._look.wait()
@@ -454,7 +460,7 @@ class Quorum:
         return all(await together(self._group.env, f"db-exchange-{self._group.shard}", exchanges))
 
     async def _catch_up(self) -> bool:
-        """Get all entries of the other replicas before this one serves requests."""
+        """Exchange entries with all other online replicas, and return whether this one can now serve requests."""
         owners, self._obstacle = self._owners, "the other replicas are being asked"
         if not await self._exchange_all(self._online) or self._owners != owners:
             return False
@@ -463,7 +469,7 @@ class Quorum:
         return True
 
     async def _compare(self) -> None:
-        """Anti-entropy with one of the other replicas, in turn."""
+        """Run one round of anti-entropy with the next online replica, round-robin."""
         online = self._online
         if online:
             self._turn += 1
@@ -474,14 +480,14 @@ class Quorum:
             self._look.set()
 
     async def _leave(self) -> bool:
-        """Send everything to the replicas on the ring, and delete it when they have it."""
+        """Send all entries to the shard's current owners, then delete the local copy. Return whether this succeeded."""
         held, owners, online = self._log.vector, self._owners, self._online
         if not online or not await self._exchange_all(online):
             return False
         if self._owners != owners or self._log.vector != held:
             return False
         self._log = StampedLog()
-        self._begin_life()
+        self._new_origin()
         self._checkpoints.clear()
         self._applied = self._index = 0
         self._group.machine.restore([])
@@ -490,18 +496,18 @@ class Quorum:
         await wal.sync()
         return True
 
-    # for views and other parts of the node
+    # Status for the live view and other parts of the node
 
     @property
     def role(self) -> str:
-        """``primary``: it serves, like the others. It is a ``backup`` while it applies entries that others serve."""
+        """This replica's role. Every serving replica is ``primary``, but ``backup`` while it applies others' writes."""
         if self._group.name in self._owners:
             return "backup" if self._quiet else "primary" if self._ready else "recovering"
         return "backup" if self._log.entries else "idle"
 
     @property
     def primary(self) -> str | None:
-        """This node if it serves, because all replicas are equal."""
+        """This node's name if it serves the shard, else None. Without a leader, every replica is its own primary."""
         return self._group.name if self._ready else None
 
     def status(self) -> ShardStatus:

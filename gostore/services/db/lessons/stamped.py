@@ -1,9 +1,9 @@
-"""A log without a leader: commands in the order of their time stamps, whatever the order in which they arrive. Pure.
+"""A leaderless log, which orders commands by timestamp regardless of their arrival order. It performs no I/O.
 
-An entry is known by its *origin* (one life of one node) and its *number* there, from 1 on without gaps. So what a
-replica holds is told by one number for each origin, a *version vector*, and what another one lacks follows from it
-(Parker et al., "Detection of Mutual Inconsistency in Distributed Systems", IEEE TSE 1983; as used by Terry et al.,
-"Managing Update Conflicts in Bayou", SOSP 1995, section 4.3). Two logs with the same vector are equal.
+An entry is identified by its *origin* (one incarnation of one node) and its *number* at that origin, counted from 1
+without gaps. One number per origin, a *version vector*, therefore describes which entries a replica holds and which it
+lacks (Parker et al., "Detection of Mutual Inconsistency in Distributed Systems", IEEE TSE 1983; as used by Terry et
+al., "Managing Update Conflicts in Bayou", SOSP 1995, section 4.3). Two logs with the same vector are equal.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from gostore.core.errors import Corrupt
 Vector = Mapping[str, int]
 
 BATCH_SIZE_BYTES_MAX: Final = 256 * 1024
-"""Entries sent in one message (one larger entry goes alone)."""
+"""The maximum total size of the entries sent in one message. A single larger entry is sent alone."""
 BATCH_ENTRIES_MAX: Final = 1024
 
 
 class Stamped(NamedTuple):
-    """Ordered by ``stamp``, a hybrid logical time; equal ones by origin and number."""
+    """A log entry, ordered by its hybrid logical timestamp ``stamp``, with ties broken by origin and number."""
 
     stamp: int
     origin: str
@@ -37,7 +37,7 @@ class Stamped(NamedTuple):
 
 
 class StampedLog:
-    """``entries`` in the order of their stamps. ``vector``: origin -> the number of entries that are here."""
+    """A log whose ``entries`` are sorted by timestamp. Its version ``vector`` counts the entries per origin."""
 
     def __init__(self) -> None:
         self.entries: list[Stamped] = []
@@ -52,38 +52,37 @@ class StampedLog:
         return len(self._by_origin.get(origin, ()))
 
     def is_next(self, entry: Stamped) -> bool:
-        """Whether it can be added: it is not here, and the one before it of the same origin is."""
+        """Return whether the entry can be added: it is the next one from its origin."""
         return entry.number == self.count(entry.origin) + 1
 
     def add(self, entry: Stamped) -> int:
-        """The place that it takes among the entries. Only for one that :meth:`is_next`."""
+        """Insert an entry and return its position in timestamp order. :meth:`is_next` must hold for it."""
         assert self.is_next(entry), f"entry {entry.number} of {entry.origin} after {self.count(entry.origin)}"
         self._by_origin.setdefault(entry.origin, []).append(entry)
         self.size_bytes += len(entry.payload)
-        place = bisect(self.entries, entry)
-        self.entries.insert(place, entry)
-        return place
+        position = bisect(self.entries, entry)
+        self.entries.insert(position, entry)
+        return position
 
     def covers(self, vector: Vector) -> bool:
-        """Whether everything that ``vector`` counts is here."""
+        """Return whether this log has all the entries that the version ``vector`` counts."""
         return all(self.count(origin) >= number for origin, number in vector.items())
 
     def lacking(self, vector: Vector) -> list[Stamped]:
-        """The entries that a replica with this vector lacks; as much as fits into a message, each origin in its
-        order."""
-        found: list[Stamped] = []
+        """Return one message's worth of the entries that a replica with this vector lacks, in order per origin."""
+        batch: list[Stamped] = []
         size = 0
         for origin, entries in self._by_origin.items():
             for entry in entries[vector.get(origin, 0) :]:
                 size += len(entry.payload)
-                if found and (size > BATCH_SIZE_BYTES_MAX or len(found) >= BATCH_ENTRIES_MAX):
-                    return found
-                found.append(entry)
-        return found
+                if batch and (size > BATCH_SIZE_BYTES_MAX or len(batch) >= BATCH_ENTRIES_MAX):
+                    return batch
+                batch.append(entry)
+        return batch
 
 
 def to_wire(entries: Iterable[Stamped]) -> tuple[list[list[Any]], bytes]:
-    """Heads (stamp, origin, number, size) and the payloads, one after the other."""
+    """Serialize entries as a list of headers (stamp, origin, number, size) and their concatenated payloads."""
     heads, payloads = [], []
     for entry in entries:
         heads.append([entry.stamp, entry.origin, entry.number, len(entry.payload)])
@@ -92,23 +91,23 @@ def to_wire(entries: Iterable[Stamped]) -> tuple[list[list[Any]], bytes]:
 
 
 def from_wire(heads: Iterable[Any], data: bytes) -> Iterator[Stamped]:
-    """Raises ``Corrupt`` when heads and data are not of the same length."""
+    """Yield the entries that :func:`to_wire` serialized. Raises ``Corrupt`` if the sizes do not match ``data``."""
     offset = 0
     for stamp, origin, number, size in heads:
         yield Stamped(int(stamp), str(origin), int(number), bytes(data[offset : offset + size]))
         offset += size
     if offset != len(data):
-        raise Corrupt(f"{len(data)} bytes of entries; their heads say {offset}")
+        raise Corrupt(f"received {len(data)} bytes of entries, but their headers add up to {offset}")
 
 
 def pack_entry(entry: Stamped) -> bytes:
-    """The entry as a record on disk."""
+    """Serialize an entry as a record for the write-ahead log."""
     packed: bytes = msgpack.packb(list(entry), use_bin_type=True)
     return packed
 
 
 def unpack_entry(packed: bytes) -> Stamped:
-    """Raises ``Corrupt``."""
+    """Deserialize an entry from a record of the write-ahead log. Raises ``Corrupt`` if it cannot be decoded."""
     try:
         stamp, origin, number, payload = msgpack.unpackb(packed)
         return Stamped(int(stamp), str(origin), int(number), bytes(payload))

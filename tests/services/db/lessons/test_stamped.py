@@ -86,7 +86,7 @@ def test_what_is_damaged_is_refused() -> None:
     assert unpack_entry(pack_entry(entry)) == entry
     heads, data = to_wire([entry])
     for broken in (data[:-1], data + b"x"):
-        with pytest.raises(Corrupt, match="heads"):
+        with pytest.raises(Corrupt, match="their headers add up to"):
             list(from_wire(heads, broken))
     for packed in (b"", b"\xc1", pack_entry(entry)[:-1], b"\x93\x01\x02\x03"):
         with pytest.raises(Corrupt, match="cannot be read"):
