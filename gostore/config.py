@@ -1,7 +1,7 @@
-"""Settings of a node and of a cluster: validated, from TOML, the environment or keywords.
+"""The validated settings of a node and its cluster, loaded from a TOML file, environment variables or keywords.
 
-Every setting is a field declared with :func:`setting`, which carries what is allowed; every mistake is one
-:class:`~gostore.core.errors.ConfigError` that names the field, its value and what is allowed.
+Each setting is a dataclass field declared with :func:`setting`, which records its allowed values. An invalid setting
+raises a :class:`~gostore.core.errors.ConfigError` that names the field, its value and the allowed values.
 """
 
 from __future__ import annotations
@@ -28,15 +28,17 @@ T = TypeVar("T")
 
 KIB = 1024
 MIB = 1024 * KIB
-# Kubernetes tells every container of its services so: of one named gostore, GOSTORE_PORT=tcp://10.0.0.1:7000 and more.
-# The README puts the address of the repository into GOSTORE_URL.
+# These GOSTORE_* variables are not settings and are ignored. Kubernetes announces each service to every container
+# through variables, so a service named gostore sets GOSTORE_PORT=tcp://10.0.0.1:7000 and others. The README stores the
+# repository's address in GOSTORE_URL.
 _SERVICE = re.compile(
     r"url=.*|(\w+_)?(service_host=.*|service_port(_\w+)?=\d+|port(_\d+_\w+)?=\w+://.*|port_\d+_\w+_(proto|port|addr)=.*)"
 )
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
 OBJECT_OVERHEAD_BYTES_MAX = 16 * KIB
-"""Of a message or a record beside the value of an object and keys: its frame, names, the path."""
+"""Bytes reserved in a message or log record for everything except an object's value and keys: framing, names and path.
+"""
 
 
 def setting(
@@ -49,7 +51,11 @@ def setting(
     matches: re.Pattern[str] | None = None,
     factory: Callable[[], Any] | None = None,
 ) -> Any:
-    """A dataclass field with what is allowed: bounds (inclusive), a set of choices or a pattern."""
+    """Declare a setting as a dataclass field with a description (``doc``) and constraints on its value.
+
+    ``low`` and ``high`` are inclusive bounds, ``choices`` lists the allowed strings, and ``matches`` is a pattern that
+    the whole value must match. ``factory`` creates a mutable default.
+    """
     metadata = {"doc": doc, "low": low, "high": high, "choices": choices, "matches": matches}
     if factory is not None:
         return field(default_factory=factory, metadata=metadata)
@@ -57,7 +63,7 @@ def setting(
 
 
 class Section:
-    """Base of all settings: checks its fields when it is made, and reads and writes plain dictionaries."""
+    """The base class of a group of settings, with validation on creation and conversion to and from dictionaries."""
 
     def __post_init__(self) -> None:
         hints = _hints(type(self))
@@ -67,14 +73,19 @@ class Section:
 
     @classmethod
     def from_dict(cls, values: Mapping[str, Any], where: str = "") -> Self:
-        """Build from nested mappings. Raises :class:`ConfigError`, also for an unknown field."""
+        """Build the settings from nested mappings. ``where`` is the prefix of their names in error messages.
+
+        Raises :class:`ConfigError` for an unknown, missing or invalid setting.
+        """
         hints = _hints(cls)
         known = {f.name for f in fields(typing.cast(Any, cls))}
         arguments: dict[str, Any] = {}
         for name, value in values.items():
             path = f"{where}{name}"
             if name not in known:
-                raise ConfigError(f"{path}: there is no such setting; here are {', '.join(sorted(known))}")
+                raise ConfigError(
+                    f"{path}: there is no such setting; the available settings are {', '.join(sorted(known))}"
+                )
             hint = hints[name]
             if _is_section(hint):
                 if not isinstance(value, Mapping):
@@ -104,11 +115,11 @@ _HINTS: dict[type, dict[str, Any]] = {}
 
 
 def _hints(cls: type) -> dict[str, Any]:
-    """Resolved annotations; cached, because resolving costs more than everything else here together."""
-    found = _HINTS.get(cls)
-    if found is None:
-        found = _HINTS[cls] = typing.get_type_hints(cls)
-    return found
+    """Return the resolved type hints of a class. They are cached because resolving them dominates validation time."""
+    hints = _HINTS.get(cls)
+    if hints is None:
+        hints = _HINTS[cls] = typing.get_type_hints(cls)
+    return hints
 
 
 @cache
@@ -119,7 +130,7 @@ def _kinds(hint: Any) -> tuple[type, ...]:
 
 def _check(name: str, value: Any, hint: Any, allowed: Mapping[str, Any]) -> None:
     kinds = _kinds(hint)
-    # bool is an int to Python, and no number to anybody who writes a config; an int is a fine float.
+    # Python treats bool as an int, but a bool is not a valid number in a config. An int is a valid float.
     is_number = isinstance(value, int) and float in kinds
     if not (bool in kinds if isinstance(value, bool) else is_number or isinstance(value, kinds)):
         wanted = " or ".join(kind.__name__ for kind in kinds if kind is not type(None))
@@ -127,7 +138,8 @@ def _check(name: str, value: Any, hint: Any, allowed: Mapping[str, Any]) -> None
     if value is None:
         return
     low, high = allowed.get("low"), allowed.get("high")
-    if (low is not None and not value >= low) or (high is not None and not value <= high):  # nan is neither
+    # Written this way to reject NaN.
+    if (low is not None and not value >= low) or (high is not None and not value <= high):
         raise ConfigError(f"{name} = {value!r}: allowed are values from {low} to {high}")
     choices = allowed.get("choices")
     if choices and value not in choices:
@@ -139,158 +151,228 @@ def _check(name: str, value: Any, hint: Any, allowed: Mapping[str, Any]) -> None
 
 @dataclass(frozen=True, kw_only=True)
 class CommConfig(Section):
-    """The RPC core. Sizes in bytes, times in seconds."""
+    """Settings of the RPC layer. Sizes are in bytes and times in seconds."""
 
     udp_size_bytes_max: int = setting(
-        8_000, "larger messages go over TCP; macOS sends at most 9,216", low=512, high=60_000
+        8_000,
+        "largest message sent over UDP; larger ones use TCP (macOS allows datagrams of at most 9,216 bytes)",
+        low=512,
+        high=60_000,
     )
     udp_remote_size_bytes_max: int = setting(
         1_200,
-        "the same between hosts, where a path may drop a datagram that it would have to cut in pieces (RFC 9000, 14)",
+        "largest message sent over UDP to another host, since networks may drop IP fragments (RFC 9000, section 14)",
         low=512,
         high=60_000,
     )
     message_size_bytes_max: int = setting(
-        8 * MIB, "refused above this, before memory is taken", low=64 * KIB, high=256 * MIB
+        8 * MIB,
+        "largest message; a larger one is rejected before memory is allocated for it",
+        low=64 * KIB,
+        high=256 * MIB,
     )
-    timeout_s: float = setting(5.0, "deadline of a call that names none", low=0.01, high=3600.0)
+    timeout_s: float = setting(5.0, "default timeout of a call", low=0.01, high=3600.0)
     attempt_timeout_s: float = setting(
         0.25,
-        "first wait for an answer before the request is sent again; doubles up to 8 x, with 20 % jitter",
+        "initial wait for a reply before a request is retransmitted; doubles up to 8 times this, with 20 % jitter",
         low=0.005,
         high=60.0,
     )
-    attempts_max: int = setting(8, "sends of one request, the first included", low=1, high=64)
+    attempts_max: int = setting(8, "maximum transmissions of one request, including the first", low=1, high=64)
     calls_in_flight_max: int = setting(
-        4096, "calls one endpoint may await; more are refused as unavailable", low=16, high=1_000_000
+        4096, "maximum calls in flight per endpoint; further calls fail as unavailable", low=16, high=1_000_000
     )
     answers_kept_max: int = setting(
-        4096, "answers kept per caller for duplicates until acknowledged", low=16, high=1_000_000
+        4096, "maximum unacknowledged replies cached per caller, to answer duplicate requests", low=16, high=1_000_000
     )
-    peers_max: int = setting(4096, "peers remembered; the longest unheard is forgotten", low=16, high=1_000_000)
-    former_secret: str = setting("", "who has this secret is answered, too, while the cluster's secret is changed")
+    peers_max: int = setting(
+        4096, "maximum peers tracked; the idle peer that has been silent longest is evicted", low=16, high=1_000_000
+    )
+    former_secret: str = setting(
+        "", "previous cluster secret, which is also accepted while the secret is being rotated"
+    )
     packet_format: int = setting(
-        2, "no effect: there is one format today; accepted so that earlier configurations work", low=1, high=2
+        2,
+        "no effect, as there is only one packet format; accepted for compatibility with older configurations",
+        low=1,
+        high=2,
     )
 
 
 @dataclass(frozen=True, kw_only=True)
 class ClsConfig(Section):
-    """Membership. ``fast`` suits loopback and labs, ``lan`` real networks."""
+    """Settings of the membership service. The profile ``fast`` suits loopback and labs; ``lan`` suits real networks."""
 
-    profile: str = setting("fast", "time constants of failure detection", choices=("fast", "lan"))
+    profile: str = setting("fast", "timing profile of failure detection, gossip and Raft", choices=("fast", "lan"))
     arrival_s: float = setting(
-        2.0, "a node without data looks so long for a cluster that knows it; 0: it is surely new", low=0.0, high=60.0
+        2.0,
+        "how long a node with an empty data directory searches for a cluster that knows its name; 0: assume it is new",
+        low=0.0,
+        high=60.0,
     )
-    expect: int = setting(1, "the first master brings nobody online before this many have joined", low=1, high=1000)
-    expect_timeout_s: float = setting(10.0, "after this long it goes on with those who came", low=0.0, high=600.0)
+    expect: int = setting(
+        1, "number of nodes that must have joined a new cluster before any goes online", low=1, high=1000
+    )
+    expect_timeout_s: float = setting(
+        10.0, "how long a new cluster waits for the expected nodes before it starts with fewer", low=0.0, high=600.0
+    )
     masters_max: int = setting(
-        5, "members of the masters ring, which decide by majority; an even number leaves one seat empty", low=1, high=5
+        5,
+        "maximum voters in the masters' Raft group, which decides membership; an even number is rounded down to odd",
+        low=1,
+        high=5,
     )
     seat_timeout_s: float = setting(
-        10.0, "a master that is offline for so long gives its seat to another member", low=0.1, high=86_400.0
+        10.0,
+        "how long a voter of the masters' group may be offline before another member replaces it",
+        low=0.1,
+        high=86_400.0,
     )
 
 
 @dataclass(frozen=True, kw_only=True)
 class RingConfig(Section):
-    replicas: int = setting(3, "copies of everything", low=1, high=7)
-    tokens_per_node: int = setting(32, "virtual nodes; more: evener shares, slower changes", low=1, high=1024)
+    """Settings of the consistent hash ring, which places shards and chunks on nodes."""
+
+    replicas: int = setting(3, "replication factor: number of copies of each shard and chunk", low=1, high=7)
+    tokens_per_node: int = setting(
+        32, "virtual nodes per node; more balance the load better but make ring changes slower", low=1, high=1024
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
 class StorageConfig(Section):
+    """Settings of a node's write-ahead log."""
+
     segment_size_bytes_max: int = setting(
-        16 * MIB, "the log starts a new segment above this", low=4 * KIB, high=1024 * MIB
+        16 * MIB, "size above which the write-ahead log starts a new segment", low=4 * KIB, high=1024 * MIB
     )
     record_size_bytes_max: int = setting(
-        16 * MIB, "a longer length in the log means damage", low=4 * KIB, high=256 * MIB
+        16 * MIB,
+        "largest log record; a greater length in the log is treated as corruption",
+        low=4 * KIB,
+        high=256 * MIB,
     )
 
 
 @dataclass(frozen=True, kw_only=True)
 class DbConfig(Section):
-    shards: int = setting(16, "fixed when the cluster is born", low=1, high=1024)
+    """Settings of the database service: sharding, replication and size limits."""
+
+    shards: int = setting(16, "number of shards; fixed when the cluster is created", low=1, high=1024)
     replication: str = setting(
         "raft",
-        "how the replicas of a shard hold the same log; all but raft are lessons in what can go wrong",
+        "replication protocol of the shards; primary_backup and quorum are teaching modes with weaker guarantees",
         choices=("raft", "primary_backup", "quorum"),
     )
     snapshot_entries: int = setting(
-        20_000, "so many entries of a shard's log are followed by a snapshot, at the latest", low=16, high=10_000_000
+        20_000, "maximum entries in a shard's log between two snapshots", low=16, high=10_000_000
     )
-    key_size_bytes_max: int = setting(1 * KIB, "UTF-8", low=16, high=64 * KIB)
-    value_size_bytes_max: int = setting(1 * MIB, "packed; a change holds for later writes", low=1 * KIB, high=16 * MIB)
-    transaction_operations_max: int = setting(1024, "reads and writes of one transaction", low=1, high=100_000)
+    key_size_bytes_max: int = setting(1 * KIB, "longest key, encoded as UTF-8", low=16, high=64 * KIB)
+    value_size_bytes_max: int = setting(
+        1 * MIB, "largest serialized value; a change applies only to later writes", low=1 * KIB, high=16 * MIB
+    )
+    transaction_operations_max: int = setting(1024, "maximum reads and writes in one transaction", low=1, high=100_000)
     in_sync_min: int = setting(
-        2, "no effect: every write needs its quorum; accepted so that earlier programs work", low=1, high=7
+        2, "no effect, as every write needs a quorum; accepted for compatibility with older programs", low=1, high=7
     )
     read_quorum: int = setting(
-        2, "R of the lesson quorum: replicas that answer a read; with R + W > ring.replicas it meets every write",
-        low=1, high=7,
-    )  # fmt: skip
+        2,
+        "R of the teaching mode quorum: replicas that must answer a read; if R + W > ring.replicas, every read quorum "
+        "overlaps every write quorum",
+        low=1,
+        high=7,
+    )
     write_quorum: int = setting(
-        2, "W of the lesson quorum: replicas that sync a write before it is acknowledged", low=1, high=7
+        2, "W of the teaching mode quorum: replicas that must sync a write before it is acknowledged", low=1, high=7
     )
 
 
 @dataclass(frozen=True, kw_only=True)
 class RaftConfig(Section):
-    """Of all Raft groups of the node: the masters' and those of the shards."""
+    """Timing settings for all Raft groups of a node: the masters' group and the shards' groups."""
 
     election_timeout_s: float = setting(
-        0.0, "silence of the leader before a follower stands for election; 0: 0.5 s, or 1 s with the profile lan",
-        low=0.0, high=3600.0,
-    )  # fmt: skip
+        0.0,
+        "time without contact from the leader before a follower starts an election; 0: 0.5 s (1 s with profile lan)",
+        low=0.0,
+        high=3600.0,
+    )
     election_spread: float = setting(
-        1.0, "each follower waits for a random time longer, up to so many election time-outs", low=0.0, high=100.0
+        1.0, "maximum random extra wait before an election, as a multiple of the election timeout", low=0.0, high=100.0
     )
     heartbeat_s: float = setting(
-        0.0, "between two heartbeats of a leader; 0: a quarter of the election time-out", low=0.0, high=3600.0
+        0.0,
+        "interval between a leader's heartbeats; 0: at most a quarter of the election timeout",
+        low=0.0,
+        high=3600.0,
     )
     quiet_after_s: float = setting(
-        0.0, "an idle group stops its heartbeats after this; 0: 0.3 s, or 1 s with the profile lan", low=0.0, high=1e9
+        0.0,
+        "idle time after which a group stops sending heartbeats; 0: 0.3 s (1 s with profile lan)",
+        low=0.0,
+        high=1e9,
     )
 
 
 @dataclass(frozen=True, kw_only=True)
 class FsConfig(Section):
-    inline_size_bytes_max: int = setting(8 * KIB, "files up to this live in their header", low=0, high=256 * KIB)
-    chunk_size_bytes: int = setting(1 * MIB, "larger files are cut into chunks of this size", low=4 * KIB, high=4 * MIB)
-    path_size_bytes_max: int = setting(4 * KIB, "UTF-8", low=64, high=64 * KIB)
-    repairs_in_flight_max: int = setting(8, "chunks copied at a time after a loss", low=1, high=256)
+    """Settings of the file service: chunking, repair, scrubbing and versioning."""
+
+    inline_size_bytes_max: int = setting(
+        8 * KIB, "largest file whose content is stored inline in its header", low=0, high=256 * KIB
+    )
+    chunk_size_bytes: int = setting(
+        1 * MIB, "size of the chunks into which larger files are split", low=4 * KIB, high=4 * MIB
+    )
+    path_size_bytes_max: int = setting(4 * KIB, "longest path, encoded as UTF-8", low=64, high=64 * KIB)
+    repairs_in_flight_max: int = setting(
+        8, "maximum chunks re-replicated concurrently after copies were lost", low=1, high=256
+    )
     intent_lease_s: float = setting(
-        60.0, "a writer that was silent for this long has given up its intent", low=1.0, high=86_400.0
+        60.0, "how long a writer may be silent before its upload is considered abandoned", low=1.0, high=86_400.0
     )
     scrub_interval_s: float = setting(
-        7 * 86_400.0, "each node reads all of its chunks once in this time, to find damaged ones", low=1.0, high=1e9
+        7 * 86_400.0, "period in which each node reads all of its chunks once to detect corruption", low=1.0, high=1e9
     )
-    versions_kept: int = setting(0, "former versions of each file that says nothing else itself", low=0, high=100)
+    versions_kept: int = setting(
+        0, "previous versions kept of each file, unless the file overrides this number", low=0, high=100
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
 class RestConfig(Section):
-    port: int = setting(0, "0: any free port; -1: no REST on this node", low=-1, high=65_535)
-    token: str = setting("", "the bearer token, at least 16 characters; empty: one that follows from the secret")
-    body_size_bytes_max: int = setting(32 * 1024 * MIB, "larger uploads are refused", low=1, high=1 << 40)
-    cors_origins: tuple[str, ...] = setting((), 'pages of these origins may use it from a browser; "*": all')
+    """Settings of the REST server that gives HTTP access to the file system."""
+
+    port: int = setting(
+        0, "port of the REST server; 0: any free port; -1: no REST server on this node", low=-1, high=65_535
+    )
+    token: str = setting("", "API bearer token of at least 16 characters; empty: derived from the cluster secret")
+    body_size_bytes_max: int = setting(
+        32 * 1024 * MIB, "largest request body; larger uploads are rejected", low=1, high=1 << 40
+    )
+    cors_origins: tuple[str, ...] = setting((), 'origins whose web pages may call the REST API (CORS); "*": any origin')
 
 
 @dataclass(frozen=True, kw_only=True)
 class NodeConfig(Section):
-    """Everything one node needs to know."""
+    """The complete configuration of one node: its identity and addresses, and one section for each subsystem."""
 
-    name: str = setting(doc="unique in the cluster", matches=_NAME)
-    secret: str = setting(doc="shared by the cluster; at least 16 characters")
-    data_dir: str = setting(doc="directory of this node alone")
-    cluster: str = setting("gostore", "packets of another cluster are dropped", matches=_NAME)
-    host: str = setting("127.0.0.1", "address to bind; loopback unless told otherwise; 0.0.0.0 or ::, all of them")
+    name: str = setting(doc="name of the node, unique in the cluster", matches=_NAME)
+    secret: str = setting(doc="secret shared by the cluster; at least 16 characters")
+    data_dir: str = setting(doc="data directory, used only by this node")
+    cluster: str = setting("gostore", "name of the cluster; packets from other clusters are dropped", matches=_NAME)
+    host: str = setting("127.0.0.1", "address to bind, loopback by default; 0.0.0.0 or :: binds all interfaces")
     advertise: str = setting(
-        "", "address (IP or host name) by which others reach this node; empty: host, or the first one of this machine"
+        "", "IP or host name at which others reach this node; empty: host, or this machine's first address"
     )
-    tcp_port: int = setting(0, "0: any free port", low=0, high=65_535)
-    udp_port: int = setting(0, "0: the number of the TCP port when it is free, else any", low=0, high=65_535)
-    join: tuple[str, ...] = setting((), "HOST:TCP_PORT of members to join through; empty: this node starts the cluster")
+    tcp_port: int = setting(0, "TCP port to listen on; 0: any free port", low=0, high=65_535)
+    udp_port: int = setting(
+        0, "UDP port to listen on; 0: the same number as the TCP port if it is free, else any", low=0, high=65_535
+    )
+    join: tuple[str, ...] = setting(
+        (), "HOST:TCP_PORT of members to join through; empty: this node bootstraps a new cluster"
+    )
     comm: CommConfig = field(default_factory=CommConfig)
     cls: ClsConfig = field(default_factory=ClsConfig)
     ring: RingConfig = field(default_factory=RingConfig)
@@ -299,8 +381,10 @@ class NodeConfig(Section):
     db: DbConfig = field(default_factory=DbConfig)
     fs: FsConfig = field(default_factory=FsConfig)
     rest: RestConfig = field(default_factory=RestConfig)
-    policies: dict[str, dict[str, Any]] = setting(doc="slot -> {name, source}", factory=dict)
-    services: tuple[str, ...] = setting((), "services of your own, as MODULE:CLASS")
+    policies: dict[str, dict[str, Any]] = setting(
+        doc="user-defined policy classes, as slot -> {name, source}", factory=dict
+    )
+    services: tuple[str, ...] = setting((), "user-defined services, as MODULE:CLASS")
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -310,7 +394,9 @@ class NodeConfig(Section):
                 "(make one with: python -c 'import secrets; print(secrets.token_hex(16))')"
             )
         if 0 < len(self.rest.token) < 16 or not self.rest.token.isascii() or any(c.isspace() for c in self.rest.token):
-            raise ConfigError("rest.token: expected at least 16 characters of ASCII without blanks, or nothing")
+            raise ConfigError(
+                "rest.token: expected at least 16 ASCII characters without whitespace, or an empty string"
+            )
         for entry in self.join:
             split_host_port("join", entry)
         if 0 < self.raft.election_timeout_s <= self.raft.heartbeat_s:
@@ -333,28 +419,29 @@ class NodeConfig(Section):
                 raise ConfigError(f"policies.{slot}: {error}") from None
 
     def _check_sizes(self) -> None:
-        """An object that fits no message or no record could never be read or copied again."""
+        """Check that the largest object fits in a message and a log record, so that it can be read and copied."""
         db = self.db
-        scanned = 2 * db.shards + 2  # keys beside the object: the range that was read of each shard, and where to go on
+        # A scan reply also carries keys: two per shard for the range that was read, and two for the continuation point.
+        scanned = 2 * db.shards + 2
         for name, size_max, keys in (
             ("comm.message_size_bytes_max", self.comm.message_size_bytes_max, scanned),
             ("storage.record_size_bytes_max", self.storage.record_size_bytes_max, 1),
         ):
-            room = OBJECT_OVERHEAD_BYTES_MAX + keys * db.key_size_bytes_max
-            if db.value_size_bytes_max + room > size_max:
+            overhead = OBJECT_OVERHEAD_BYTES_MAX + keys * db.key_size_bytes_max
+            if db.value_size_bytes_max + overhead > size_max:
                 raise ConfigError(
                     f"db.value_size_bytes_max = {db.value_size_bytes_max}, {name} = {size_max}: an object must fit, "
-                    f"with {room} bytes beside it; set {name} to at least {db.value_size_bytes_max + room}, or "
-                    f"db.value_size_bytes_max to at most {size_max - room}"
+                    f"with {overhead} bytes of overhead; set {name} to at least {db.value_size_bytes_max + overhead}, "
+                    f"or db.value_size_bytes_max to at most {size_max - overhead}"
                 )
 
     @classmethod
     def load(
         cls, /, path: str | Path | None = None, environ: Mapping[str, str] | None = None, **keywords: Any
     ) -> NodeConfig:
-        """Settings from a TOML file, then ``GOSTORE_*`` variables (``GOSTORE_DB__SHARDS=8``), then keywords.
+        """Load settings from a TOML file, then ``GOSTORE_*`` variables (``GOSTORE_DB__SHARDS=8``), then keywords.
 
-        A later source wins. Raises :class:`ConfigError`.
+        Later sources override earlier ones. Raises :class:`ConfigError`.
         """
         values: dict[str, Any] = {}
         if path is not None:
@@ -369,7 +456,10 @@ class NodeConfig(Section):
 
 
 def refuse_misspelled(function: Callable[..., Any], settings: Iterable[str]) -> None:
-    """Raises :class:`ConfigError` for an unknown setting that resembles another one, or an argument of ``function``."""
+    """Reject names in ``settings`` that look like a typo, raising a :class:`ConfigError` that suggests the fix.
+
+    An unknown name is rejected if it belongs inside a section, or resembles a setting or a parameter of ``function``.
+    """
     hints = _hints(NodeConfig)
     for name in (name for name in settings if name not in hints):
         inside = [section for section, hint in hints.items() if _is_section(hint) and name in _hints(hint)]
@@ -380,7 +470,11 @@ def refuse_misspelled(function: Callable[..., Any], settings: Iterable[str]) -> 
 
 
 def read_settings(pairs: Iterable[str]) -> dict[str, Any]:
-    """``["db.shards=8", "host=0.0.0.0"]`` as ``{"db": {"shards": 8}, "host": "0.0.0.0"}``. Raises ConfigError."""
+    """Parse ``NAME=VALUE`` strings into nested settings.
+
+    For example, ``["db.shards=8", "host=0.0.0.0"]`` becomes ``{"db": {"shards": 8}, "host": "0.0.0.0"}``. Raises
+    :class:`ConfigError` for an unknown name or a value of the wrong type.
+    """
     values: dict[str, Any] = {}
     for pair in pairs:
         name, equals, text = pair.partition("=")
@@ -439,16 +533,16 @@ def _parse(variable: str, text: str, hint: Any) -> Any:
 
 
 def merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
-    """Nested settings, and others that take precedence."""
-    found = dict(base)
+    """Return the recursive merge of two nested mappings of settings. Values in ``over`` override those in ``base``."""
+    result = dict(base)
     for name, value in over.items():
-        both = isinstance(value, Mapping) and isinstance(found.get(name), Mapping)
-        found[name] = merged(found[name], value) if both else value
-    return found
+        both = isinstance(value, Mapping) and isinstance(result.get(name), Mapping)
+        result[name] = merged(result[name], value) if both else value
+    return result
 
 
 def split_host_port(name: str, text: str) -> tuple[str, int]:
-    """``HOST:PORT`` as (host, port). Raises :class:`ConfigError` that names the setting ``name``."""
+    """Parse ``HOST:PORT`` into (host, port). Invalid text raises a :class:`ConfigError` naming the setting ``name``."""
     host, colon, port = text.rpartition(":")
     if not colon or not host or not port.isdecimal() or not 0 < int(port) < 65_536:
         raise ConfigError(f"{name} = {text!r}: expected HOST:PORT with a port from 1 to 65535")

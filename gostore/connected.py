@@ -1,6 +1,6 @@
-"""A client of a cluster that runs elsewhere: ``connect("HOST:PORT", secret)``, or the directory of the cluster.
+"""Connects to an already running cluster, by address and secret (:func:`connect`) or by its directory.
 
-It is a :class:`~gostore.client.remote.StoreClient` that also has the interface of a launched cluster.
+The resulting client is a :class:`~gostore.client.remote.StoreClient` that also has the interface of a launched cluster.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 
 class Client(StoreClient):
-    """A connection to a running cluster, for ``async with`` or ``with``.
+    """A connection to a running cluster, for use with ``async with`` or ``with``.
 
-    ``fs``: its files (:class:`~gostore.client.files.FsHandle`). ``db``: its objects
-    (:class:`~gostore.client.objects.DbHandle`). ``admin``: its nodes (:class:`~gostore.client.remote.AdminHandle`).
-    ``cluster``: the interface that a launched cluster has.
+    ``fs`` gives access to the cluster's files (:class:`~gostore.client.files.FsHandle`), ``db`` to its objects
+    (:class:`~gostore.client.objects.DbHandle`) and ``admin`` to its nodes
+    (:class:`~gostore.client.remote.AdminHandle`). ``cluster`` has the same interface as a launched cluster.
     """
 
     def __init__(self, target: Target) -> None:
@@ -41,13 +41,14 @@ class Client(StoreClient):
         await super().close()
 
     async def attach(self) -> AttachedCluster:
-        """The cluster with the interface that a launched one has: nodes, events, faults, snapshots and pictures.
+        """Return the cluster with the interface of a launched one: nodes, events, faults, status snapshots and
+        diagrams.
 
-        Collects the events of all nodes from now on, until the client is closed.
+        From now until it is closed, the client collects the events of all nodes.
         """
         connection = self._connected()
         if self._attached is None:
-            from gostore.testbed.attached import AttachedCluster  # most clients need none
+            from gostore.testbed.attached import AttachedCluster  # Imported late because most clients never attach.
 
             self._attached = AttachedCluster(self._target.cluster, self._runner, connection)
             self._attached.fs.at = self._target.at
@@ -58,36 +59,36 @@ class Client(StoreClient):
 
     @property
     def cluster(self) -> AttachedCluster:
-        """The result of :meth:`attach`, which is called on first use."""
+        """The cluster with the interface of a launched one. The first access calls :meth:`attach`."""
         return self._attached or self.attach_sync()
 
     @property
     def nodes(self) -> Nodes:
-        """The nodes by name."""
+        """The nodes of the cluster, by name."""
         return self.cluster.nodes
 
     @property
     def events(self) -> Journal:
-        """The journal of the nodes' events, collected from the first use on."""
+        """The journal of the nodes' events. Collection starts when the client first attaches to the cluster."""
         return self.cluster.events
 
     @property
     def faults(self) -> AttachedFaults:
-        """Injects network faults between the nodes. They end when this client is closed."""
+        """The injector of network faults between the nodes. Its faults are removed when this client is closed."""
         return self.cluster.faults
 
     async def snapshot(self) -> dict[str, Any]:
-        """The current state of the cluster as plain JSON values. The schema is in ``gostore.viz.graph``."""
+        """Return the cluster's current status as JSON-serializable values. :mod:`gostore.viz.graph` has the schema."""
         return await (await self.attach()).snapshot()
 
     snapshot_sync = sync_twin(snapshot)
 
     def view(self, **options: Any) -> Any:
-        """The live view, as a notebook widget. Raises :class:`NotSupported` without the notebook packages."""
+        """Return the live view as a notebook widget. Raises :class:`NotSupported` without the notebook packages."""
         return self.cluster.view(**options)
 
     def graph(self, *, plain: bool = False) -> Any:
-        """The cluster as a networkx graph. ``plain``: with numbers and texts only, to save it to a file."""
+        """Return the cluster as a networkx graph. With ``plain``, it has only numbers and strings and can be saved."""
         return self.cluster.graph(plain=plain)
 
     def plot(self, **options: Any) -> Any:
@@ -97,7 +98,8 @@ class Client(StoreClient):
     def space_time(self, event: Event | None = None, **options: Any) -> Any:
         """Draw a space-time diagram (Lamport diagram) of messages and events.
 
-        ``event``: show everything that led to this event. Otherwise show the time from ``since_s`` to ``until_s``.
+        If ``event`` is given, the diagram shows its causal history. Otherwise it shows the interval from ``since_s`` to
+        ``until_s``.
         """
         return self.cluster.space_time(event, **options)
 
@@ -105,9 +107,9 @@ class Client(StoreClient):
 def connect(address: str | Sequence[str], secret: str, *, cluster: str = "gostore") -> Client:
     """Connect to a running cluster: ``async with gs.connect("HOST:PORT", secret) as client``.
 
-    ``address``: ``HOST:PORT`` with the TCP port of any member. Several of them, in a list or separated by commas, let
-    the client connect while some members are down. ``secret``: the secret of the cluster. ``cluster``: its name. Raises
-    :class:`ConfigError` for invalid arguments; for errors of the connection, see :meth:`Client.open`.
+    ``address`` is ``HOST:PORT`` with the TCP port of any member. Several addresses, in a list or separated by commas,
+    let the client connect while some members are down. ``secret`` is the cluster's secret and ``cluster`` its name.
+    Raises :class:`ConfigError` for invalid arguments; for connection errors, see :meth:`Client.open`.
     """
     at = address if isinstance(address, str) else ",".join(address)
     seeds = parse_seeds("address", at)
@@ -117,5 +119,5 @@ def connect(address: str | Sequence[str], secret: str, *, cluster: str = "gostor
 
 
 def connect_at(at: str | os.PathLike[str]) -> Client:
-    """A client of the cluster at ``at``; see :func:`read_connection`."""
+    """Return a client for the cluster at ``at``, its directory or ``HOST:PORT``; see :func:`read_connection`."""
     return Client(read_connection(at))

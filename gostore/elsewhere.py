@@ -1,7 +1,8 @@
-"""What only a computer can do: a browser tab has neither processes nor connections.
+"""Browser stubs for the functions of ``gostore`` that need a local installation.
 
-There, each of these functions of ``gostore`` says so in a sentence. In a notebook that sentence takes the place of a
-traceback, and "Run all" goes on: what the cell was to make is an :class:`Absent`, whose uses say the same.
+In the browser (JupyterLite) there are no processes or network connections, so each stub raises an error that explains
+this. A notebook prints that message instead of a traceback, and "Run all" continues. The variables that the cell would
+have assigned become :class:`Absent` placeholders, which give a similar message when they are used.
 """
 
 from __future__ import annotations
@@ -18,17 +19,17 @@ INSTEAD: Final = {"launch": "use gs.simulate(...) here", "sweep": "try some seed
 
 
 class OnlyOnAComputer(NotSupported):
-    """It needs real processes or connections, which this browser tab does not have."""
+    """Raised in the browser by a function that needs real processes or network connections."""
 
 
 def refuse(name: str) -> NoReturn:
-    """Raises :class:`OnlyOnAComputer` for a function of ``gostore``."""
-    here = f"; {INSTEAD[name]}" if name in INSTEAD else ""
-    _fail(f"gs.{name} runs on a computer only, as a browser tab has no processes{here}.")
+    """Raise :class:`OnlyOnAComputer` for the function ``gs.<name>``, suggesting an alternative if there is one."""
+    alternative = f"; {INSTEAD[name]}" if name in INSTEAD else ""
+    _fail(f"gs.{name} needs a local installation, as a browser cannot start processes{alternative}.")
 
 
 def __getattr__(name: str) -> Callable[..., NoReturn]:
-    """``gs.NAME`` of a tab, for all that :func:`refuse` is for."""
+    """Return a stub for ``gs.<name>`` that raises :class:`OnlyOnAComputer` when it is called."""
     if name.startswith("_"):
         raise AttributeError(name)
 
@@ -40,16 +41,16 @@ def __getattr__(name: str) -> Callable[..., NoReturn]:
 
 
 class Absent:
-    """In place of what a cell could not make."""
+    """A placeholder for a variable that a notebook cell could not assign because it needs a local installation."""
 
     def __init__(self, name: str) -> None:
         self._name = name
 
     def __repr__(self) -> str:
-        return f"{self._name} is on a computer only."
+        return f"{self._name} is available only in a local installation."
 
     def __getattr__(self, name: str) -> NoReturn:
-        if name.startswith("_"):  # how notebooks ask what an object can do
+        if name.startswith("_"):  # Notebooks probe for hooks such as _repr_html_.
             raise AttributeError(name)
         _fail(repr(self))
 
@@ -60,21 +61,21 @@ def _fail(sentence: str) -> NoReturn:
 
         if InteractiveShell.initialized():
             shell: Any = InteractiveShell.instance()
-            shell.set_custom_exc((OnlyOnAComputer,), _go_on)
+            shell.set_custom_exc((OnlyOnAComputer,), _print_notice)
     raise OnlyOnAComputer(sentence)
 
 
-def _go_on(shell: Any, _: type, error: OnlyOnAComputer, trace: TracebackType | None, **__: Any) -> None:
-    """Called by IPython in place of a traceback. The cell counts as done."""
+def _print_notice(shell: Any, _: type, error: OnlyOnAComputer, trace: TracebackType | None, **__: Any) -> None:
+    """Handle :class:`OnlyOnAComputer` in IPython: print its message, not a traceback, and treat the cell as done."""
     while trace is not None and trace.tb_frame.f_globals is not shell.user_ns:
         trace = trace.tb_next
     if trace is not None:
-        shell.user_ns.update((name, Absent(name)) for name in _still_to_make(trace))
+        shell.user_ns.update((name, Absent(name)) for name in _unassigned_names(trace))
     print(error.message)
 
 
-def _still_to_make(trace: TracebackType) -> Iterator[str]:
-    """The names that the cell would have assigned behind the call that failed."""
+def _unassigned_names(trace: TracebackType) -> Iterator[str]:
+    """Yield the variable names that the cell would have assigned after the call that failed."""
     for step in dis.get_instructions(trace.tb_frame.f_code):
         if step.offset > trace.tb_lasti and step.opname in ("STORE_NAME", "STORE_GLOBAL"):
             yield str(step.argval)

@@ -1,7 +1,7 @@
-"""The real environment of a node: loop, wall clock, randomness, disk, tasks.
+"""A node's injected environment (:class:`Env`) and its real implementation: wall clock, randomness, disk and tasks.
 
-``Env`` is all that a node knows of its world. The simulator builds the same class from a virtual loop, an in-memory
-network and a disk that can lose what was not synced; the node cannot tell.
+A node reaches the outside only through ``Env`` and its event loop. The simulator builds the same class with a virtual
+event loop, an in-memory network and a disk that can lose unsynced data. The node cannot tell the difference.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from gostore.system.memory import free_bytes
 from gostore.system.private import make_private
 
 LOG_FORMAT: Final = "%(asctime)s %(levelname)s %(name)s: %(message)s"
-"""A line in a node's log, real or simulated."""
+"""The format of a line in the log of a real or simulated node."""
 
 
 class RealClock:
@@ -43,15 +43,15 @@ class RealClock:
 
 
 class Tasks:
-    """The owner of a node's background tasks. It cancels and awaits all of them, in the order of their start.
+    """The owner of a node's background tasks. On stop, it cancels and awaits them in the order in which they started.
 
-    A task that ends with an error is reported (log, event, statistics). The others continue.
+    A task that fails is reported in the log, as an event and in the statistics. The other tasks continue.
     """
 
     def __init__(self, name: str, report: Callable[[str, BaseException], None]) -> None:
         self._name = name
         self._report = report
-        # A dictionary, not a set: its order does not depend on addresses.
+        # A dict rather than a set, so that the iteration order does not depend on memory addresses.
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._closed = False
         self.failed = 0
@@ -61,11 +61,11 @@ class Tasks:
     ) -> asyncio.Task[Any]:
         """Run a coroutine as a task of this node. Raises ``RuntimeError`` after :meth:`stop`.
 
-        ``loop``: the node's event loop, if the caller does not run in a callback of asyncio.
+        Pass the node's event loop as ``loop`` if the caller is not running in an asyncio callback.
         """
         if self._closed:
             coroutine.close()
-            raise RuntimeError(f"{self._name} is stopping; it starts no task {name!r}")
+            raise RuntimeError(f"{self._name} is stopping; it cannot start the task {name!r}")
         task = (loop or asyncio.get_running_loop()).create_task(coroutine, name=f"{self._name}/{name}")
         self._tasks[task] = None
         task.add_done_callback(self._done)
@@ -93,7 +93,10 @@ class Tasks:
 
 @dataclass
 class Env:
-    """The world of one node. ``sockets``: sockets that are bound already, by ``"tcp"``, ``"udp"``, ``"rest"``."""
+    """The dependencies injected into one node, real or simulated: clock, randomness, disk, log, event bus and tasks.
+
+    ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``.
+    """
 
     name: str
     clock: Clock
@@ -102,28 +105,28 @@ class Env:
     log: logging.Logger
     sockets: dict[str, socket.socket] = field(default_factory=dict)
     connections_max: int = CONNECTIONS_MAX
-    """Connections that the node may accept. Half of them are for its REST interface."""
+    """The maximum number of connections that the node accepts. Half of them are for its REST server."""
     own_address: Callable[[str], str] = lambda host: host
-    """The address at which others reach a node that listens at this one (``gostore.system.interfaces``)."""
+    """Maps the address that a node binds to the address at which others reach it (:mod:`gostore.system.interfaces`)."""
     memory_bytes: Callable[[], int | None] = lambda: None
-    """Resident memory of the process; None if unknown."""
+    """Returns the resident memory of the process in bytes, or None if it is unknown."""
     free_bytes: Callable[[], int | None] = lambda: None
-    """Memory that the machine and the container of this process still have; None: no limit is known."""
+    """Returns the bytes of memory still available on the machine and in the container, or None if no limit is known."""
     entropy: Callable[[int], bytes] = os.urandom
-    """Random bytes for keys, of the given number."""
+    """Returns the given number of random bytes, for cryptographic keys."""
     python: Callable[[], Mapping[str, Any]] = lambda: vars(builtins)
-    """The builtins for the user's services, which may import Python's clocks and random generators."""
+    """Returns the builtins for user-defined services, which may import Python's clocks and random generators."""
     aes: bool = True
-    """Whether the processor has instructions for AES. Without them, ChaCha20 is faster."""
+    """Whether the CPU has AES instructions. Without them, ChaCha20 is the faster cipher."""
     codec: Callable[..., Any] | None = None
-    """Makes what seals and opens packets, with the arguments of ``gostore.comm.packets.Codec``; None: that class."""
+    """A replacement for :class:`gostore.comm.packets.Codec`, which encrypts and decrypts packets, or None to use it."""
     stamps: Callable[[Any], NodeStamps] = NodeStamps
-    """Makes the hybrid logical clock, given ``clock``."""
+    """Creates the node's hybrid logical clock from the wall clock ``clock``."""
     events: Events = field(init=False)
     hlc: NodeStamps = field(init=False)
     tasks: Tasks = field(init=False)
     on_fatal: Callable[[str], None] | None = None
-    """Called once when the node cannot go on (a failed fsync). The owner of the node must stop it."""
+    """Called once after a fatal error, such as a failed fsync. The owner of the node must then stop it."""
 
     def __post_init__(self) -> None:
         self.hlc = self.stamps(self.clock)
@@ -135,11 +138,11 @@ class Env:
         self.tasks = Tasks(self.name, self._task_failed)
 
     def wall_ms(self) -> int:
-        """Wall time in whole milliseconds since 1970, for stamps."""
+        """Return the wall-clock time in whole milliseconds since 1970, for timestamps."""
         return int(self.clock.wall_s() * 1000)
 
     def fatal(self, reason: str) -> None:
-        """The node must not go on: call the owner, which stops it."""
+        """Log a fatal error and notify the owner of the node, which must stop it."""
         self.log.critical("%s: %s", self.name, reason)
         if self.on_fatal is not None:
             callback, self.on_fatal = self.on_fatal, None
@@ -151,47 +154,53 @@ class Env:
 
 
 def real_rng(seed: int | None = None) -> Rng:
-    """Randomness for a real node: from the operating system's entropy unless a seed is given."""
+    """Return a random generator for a real node, seeded by the operating system unless ``seed`` is given."""
     return random.Random(seed)
 
 
 def has_aes() -> bool:
-    """Whether this processor has instructions for AES. Every processor with macOS has them."""
+    """Return whether this CPU has AES instructions. Without /proc/cpuinfo assume it has, as all macOS CPUs do."""
     try:
         with open("/proc/cpuinfo", "rb") as file:
-            return b" aes" in file.read(8192)  # the first processor's flags (x86) or features (ARM)
+            return b" aes" in file.read(8192)  # Covers the first CPU's flags (x86) or features (ARM).
     except OSError:
         return True
 
 
 INLINE_SIZE_BYTES_MAX: Final = 4096
-"""Size up to which a write is synced without the worker thread, while the disk is fast. This is for single commands:
-with a batch, the loop has other work meanwhile."""
+"""The largest write that is synced directly on the event loop, without a worker thread, while the disk is fast.
+
+The limit is meant for single commands. While a batch is being synced, the event loop has other work to do.
+"""
 
 WORKERS_BELOW: Final = 4
-"""Threads for the directories below a directory of the data directory: the chunks are in hundreds of them. With one
-thread, storing many small chunks takes three times as long."""
+"""The number of worker threads shared by the subdirectories of one top-level directory in the data directory.
+
+Chunks are spread over hundreds of subdirectories. With one thread, storing many small chunks takes three times as long.
+"""
 
 QUICK_S: Final = 0.001
-"""A disk is fast while its syncs take less than this on average. Waiting for one then takes hardly longer than passing
-it to a thread."""
+"""The average sync duration in seconds below which a disk counts as fast.
+
+Blocking on such a sync takes hardly longer than handing it to a thread.
+"""
 
 _SHARE: Final = 1 / 8
-"""Weight of the latest sync in the moving average. After one of 10 ms, the next ones go to the worker."""
+"""The weight of the latest sync in the moving average of durations. One 10 ms sync sends the next ones to a worker."""
 
 LOCK_NAME = "lock"
-"""The lock file in a data directory."""
+"""The name of the lock file in a data directory."""
 
 
 class RealFile:
-    """A file of a :class:`RealDisk`. Nothing else writes to it, so its size is known."""
+    """An open file of a :class:`RealDisk`. It has no other writer, so its size is tracked in memory."""
 
     def __init__(self, disk: RealDisk, name: str, descriptor: int) -> None:
         self.name = name
         self._disk = disk
         self._descriptor = descriptor
         self._size = os.fstat(descriptor).st_size
-        self._busy = 0  # calls on the worker
+        self._busy = 0  # The number of calls pending on the worker thread.
 
     def append(self, data: bytes | bytearray | memoryview) -> int:
         offset = self._size
@@ -201,7 +210,7 @@ class RealFile:
     def _append(self, descriptor: int, data: bytes | bytearray | memoryview) -> None:
         rest = memoryview(data).cast("B")
         while rest:
-            # A full disk may accept a part of a write: count what has arrived, even if the next write raises.
+            # A full disk may accept only part of a write. Count the bytes written, even if the next write raises.
             written = os.write(descriptor, rest)
             self._size += written
             rest = rest[written:]
@@ -265,10 +274,10 @@ class RealFile:
 
 
 class Worker:
-    """A thread that executes calls in order, and measures its syncs.
+    """A thread that executes blocking disk calls in order and tracks the average duration of its syncs.
 
-    An executor needs 130 us for each call instead of 45, and three times the processor time, because its futures
-    support several waiting loops. Every commit waits for a sync, so this is worth a class of its own.
+    A standard executor needs 130 us per call instead of 45, and three times the CPU time, because its futures support
+    several waiting loops. Every commit waits for a sync, so the difference justifies a dedicated class.
     """
 
     def __init__(self, name: str) -> None:
@@ -281,22 +290,22 @@ class Worker:
     def submit(
         self, function: Callable[[Any], None], argument: Any, done: Callable[[Exception | None], object]
     ) -> None:
-        """Execute the call after all earlier ones. ``done`` gets its error, or None, on the thread."""
+        """Queue ``function(argument)`` behind earlier calls. The thread then calls ``done`` with the error or None."""
         self._calls.put((function, argument, done))
 
     @property
     def quick(self) -> bool:
-        """Whether syncs are as short as a turn of the loop."""
+        """Whether the average sync is about as short as one iteration of the event loop (see :data:`QUICK_S`)."""
         return self._sync_s < QUICK_S
 
     def sync(self, descriptor: int) -> None:
-        """Sync an open file, on any thread."""
-        begun_s = time.monotonic()
+        """Sync an open file and update the average sync duration. Any thread may call this."""
+        start_s = time.monotonic()
         _sync_descriptor(descriptor)
-        self._sync_s += _SHARE * (time.monotonic() - begun_s - self._sync_s)
+        self._sync_s += _SHARE * (time.monotonic() - start_s - self._sync_s)
 
     def shutdown(self) -> None:
-        """Wait until all calls have ended."""
+        """Wait until all queued calls have finished, and stop the thread."""
         self._calls.put(None)
         self._thread.join()
 
@@ -306,9 +315,9 @@ class Worker:
             error: Exception | None = None
             try:
                 function(argument)
-            except Exception as caught:  # any error is raised at the caller
+            except Exception as caught:  # Every error is re-raised in the caller.
                 error = caught
-            with contextlib.suppress(RuntimeError):  # the caller's loop is closed
+            with contextlib.suppress(RuntimeError):  # Raised if the caller's event loop is closed.
                 done(error)
 
 
@@ -328,7 +337,7 @@ async def on_worker(
 
 
 def resolve(future: asyncio.Future[None], error: Exception | None) -> None:
-    """Give a future its error, or the result None. A future that was cancelled stays as it is."""
+    """Complete a future with ``error``, or with the result None if there is no error. Leave a cancelled one as is."""
     if future.done():
         return
     if error is None:
@@ -338,12 +347,12 @@ def resolve(future: asyncio.Future[None], error: Exception | None) -> None:
 
 
 class RealDisk:
-    """One directory of the real file system, locked for one node.
+    """A node's data directory on the real file system, locked for exclusive use.
 
-    Reads and small writes are direct system calls, which the page cache answers. Calls that wait for the disk run on a
+    Reads and small writes are direct system calls, which the page cache serves. Calls that wait for the disk run on a
     worker thread, so that a slow disk does not block the event loop. Each top-level directory has its own worker, so
     that commits do not wait for the chunks of an upload. A single command on a fast disk is synced directly, because
-    passing it to the thread would take as long. Raises :class:`~gostore.core.errors.ConfigError` if the directory
+    handing it to the thread would take as long. Raises :class:`~gostore.core.errors.ConfigError` if the directory
     cannot be used or belongs to a running node.
     """
 
@@ -394,7 +403,7 @@ class RealDisk:
             space = os.statvfs(self.root)
         except OSError:
             return None
-        # Some file systems have no limit or do not report one: they then have no blocks at all.
+        # Some file systems have no limit or do not report one. They report a total of zero blocks.
         return space.f_bavail * space.f_frsize if space.f_blocks else None
 
     async def sync_dir(self, name: str) -> None:
@@ -418,17 +427,18 @@ class RealDisk:
     def release(self, file: RealFile, descriptor: int, *, busy: bool) -> None:
         """Close the descriptor of a file.
 
-        If calls are ``busy`` with it, close it after them, because its number is reused.
+        If worker calls are still using it (``busy``), close it only after they finish, because its number will be
+        reused.
         """
         self._files.pop(file, None)
         if busy:
-            # The syncs have reported their errors. An error of closing adds nothing, and nothing waits for it.
+            # The syncs have already reported their errors, so an error from closing is ignored.
             self.worker(file.name.rpartition("/")[0]).submit(os.close, descriptor, lambda error: None)
         else:
             os.close(descriptor)
 
     def worker(self, directory: str) -> Worker:
-        """The worker for slow calls in this directory. Raises ``OSError`` if the disk is closed."""
+        """Return the worker thread for blocking calls in this directory. Raises ``OSError`` if the disk is closed."""
         if self._lock < 0:
             raise OSError(errno.EBADF, "the disk is closed", str(self.root))
         top, _, below = directory.partition("/")
@@ -441,7 +451,7 @@ class RealDisk:
         return worker
 
     def _path(self, name: str) -> str:
-        # Not a ``Path``: creating one takes as long as a rename in the kernel.
+        # Avoid ``Path`` here: creating one takes as long as a rename in the kernel.
         parts = name.split("/") if name else []
         if "\0" in name or any(part in ("", ".", "..") for part in parts):
             raise ValueError(
@@ -451,11 +461,11 @@ class RealDisk:
 
 
 _UNSUPPORTED: Final = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.ENOSYS)
-"""Errors of file systems that do not support syncs. A failed sync has other errors (EIO, ENOSPC)."""
+"""The error numbers that mean a file system does not support syncing. A failed sync gives others (EIO, ENOSPC)."""
 
 
 def _sync_descriptor(descriptor: int) -> None:
-    import fcntl  # absent on Windows, where only the simulated world runs
+    import fcntl  # Imported late: Windows lacks it and runs only simulations.
 
     if hasattr(fcntl, "F_FULLFSYNC"):
         # On macOS neither fsync nor fdatasync empties the drive's own cache.
@@ -464,13 +474,13 @@ def _sync_descriptor(descriptor: int) -> None:
         except OSError as error:
             if error.errno not in _UNSUPPORTED:
                 raise
-            os.fsync(descriptor)  # a network disk or a foreign file system, which offers nothing better
+            os.fsync(descriptor)  # Some file systems, such as network disks, offer nothing stronger.
     else:
         os.fdatasync(descriptor)
 
 
 def _sync_open_directory(descriptor: int) -> None:
-    """Sync and close a directory. File systems without this function, such as shared folders, are accepted."""
+    """Sync and close an open directory. Tolerate file systems that cannot sync directories, such as shared folders."""
     try:
         os.fsync(descriptor)
     except OSError as error:
@@ -481,7 +491,7 @@ def _sync_open_directory(descriptor: int) -> None:
 
 
 def sync_directory(path: Path) -> None:
-    """Wait until created, renamed and removed files of a directory are on the disk. Raises ``OSError``."""
+    """Sync a directory, making the creation, renaming and removal of its files durable. Raises ``OSError``."""
     _sync_open_directory(os.open(path, os.O_RDONLY | os.O_CLOEXEC))
 
 
@@ -519,9 +529,9 @@ def _lock(root: Path) -> int:
             raise ConfigError(f"data_dir = {str(root)!r}: cannot be locked: {error.strerror}") from None
         raise ConfigError(
             f"data_dir = {str(root)!r}: in use by another node (process {holder or 'unknown'}); "
-            "stop that one first or give this node a directory of its own"
+            "stop that node first or give this node a separate directory"
         ) from None
-    # Only for the message above. A full disk may refuse it.
+    # The process id serves only the message above, so a write failure on a full disk is ignored.
     with contextlib.suppress(OSError):
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
@@ -529,7 +539,7 @@ def _lock(root: Path) -> int:
 
 
 def memory_bytes() -> int | None:
-    """Resident memory of this process; None if the system does not report it."""
+    """Return the resident memory of this process in bytes, or None if the system does not report it."""
     try:
         pages = Path("/proc/self/statm").read_text(encoding="ascii").split()[1]
     except (OSError, IndexError):

@@ -1,6 +1,6 @@
-"""The notebooks and labs that ship with GoStore, with the manual's pages that they name, and how a user gets a copy.
+"""Locates and copies the teaching materials that ship with GoStore: notebooks, labs and the manual's pages.
 
-In the repository they are top-level folders; the wheel holds a copy inside the package (see ``pyproject.toml``).
+In the repository they are top-level folders. The wheel holds a copy inside the package (see ``pyproject.toml``).
 """
 
 from __future__ import annotations
@@ -15,39 +15,44 @@ from gostore.system.package_root import PACKAGE_ROOT
 KINDS: Final = ("notebooks", "labs", "docs")
 
 _PAGES: Final = (".md", ".png")
-"""Of ``docs``; the rest makes the site."""
+"""The suffixes of the files that are copied from ``docs``. Its other files only build the website."""
 
 OF_TEACHER: Final = (
     "reference.py", "second.py", "third.py", "wrong.py", "hidden.py", "break_it.py", "mutants.json"
 )  # fmt: skip
-"""Files of a lab that hold solutions, or tell what they are."""
+"""The files of a lab that are for instructors only, because they contain or reveal solutions."""
 
 _SKIPPED: Final = ("__pycache__", ".ipynb_checkpoints")
 
 
 def folder(kind: str) -> Path:
-    """Where ``notebooks``, ``labs`` or ``docs`` are installed. Raises ``NotFound``."""
+    """Return the directory in which ``notebooks``, ``labs`` or ``docs`` is installed. Raises ``NotFound``."""
     if kind not in KINDS:
         raise BadRequest(f"kind = {kind!r}: allowed are {', '.join(KINDS)}")
-    places = (PACKAGE_ROOT / "_materials" / kind, PACKAGE_ROOT.parent / kind)
-    for place in places:
-        if place.is_dir():
-            return place
-    raise NotFound(f"no {kind} in {' or '.join(map(str, places))}: install GoStore again")
+    package = Path(__file__).parent
+    candidates = (package / "_materials" / kind, package.parent / kind)
+    for candidate in candidates:
+        if candidate.is_dir():
+            return candidate
+    raise NotFound(f"no {kind} in {' or '.join(map(str, candidates))}: install GoStore again")
 
 
 @dataclass(slots=True)
 class Copied:
-    """Paths relative to the target. ``kept``: files that differ from ours and were left as they are."""
+    """The result of copying the teaching materials, as paths relative to the target directory.
+
+    ``new`` lists the files that were created. ``kept`` lists existing files that differ from the shipped ones and were
+    left unchanged.
+    """
 
     new: list[Path] = field(default_factory=list)
     kept: list[Path] = field(default_factory=list)
 
 
 def copy(target: Path, *, solutions: bool = False) -> Copied:
-    """Copy the notebooks, the labs and the manual into ``target``. Never overwrites a file. Raises ``OSError``.
+    """Copy the notebooks, the labs and the manual into ``target`` without overwriting any file. Raises ``OSError``.
 
-    ``solutions``: also what only teachers need of the labs.
+    With ``solutions``, the instructor-only files of the labs are copied too.
     """
     skipped = _SKIPPED if solutions else (*_SKIPPED, *OF_TEACHER)
     copied = Copied()
@@ -59,13 +64,13 @@ def copy(target: Path, *, solutions: bool = False) -> Copied:
                 continue
             if kind == "docs" and (file.suffix not in _PAGES or file.parent != source):
                 continue
-            place = target / kind / relative
+            destination = target / kind / relative
             content = file.read_bytes()
-            if place.exists():
-                if not place.is_file() or place.read_bytes() != content:
+            if destination.exists():
+                if not destination.is_file() or destination.read_bytes() != content:
                     copied.kept.append(Path(kind) / relative)
                 continue
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_bytes(content)
+            destination.parent.mkdir(parents=True, exist_ok=True)
+            destination.write_bytes(content)
             copied.new.append(Path(kind) / relative)
     return copied

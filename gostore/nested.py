@@ -1,4 +1,7 @@
-"""No cluster is started by a module that a node loads: the nodes of that cluster would load it, too, and so on."""
+"""Prevents a user module from starting a cluster while it is being imported for a node.
+
+The nodes of that cluster would import the module too, and so on without end.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ _module: Final = ContextVar("_module", default="")
 
 @contextmanager
 def loading(module: str) -> Iterator[None]:
-    """While the module is loaded once more, for a node."""
+    """Mark ``module`` as being imported for a node within this context, so that :func:`refuse_cluster` raises."""
     outer = _module.set(module)
     try:
         yield
@@ -23,6 +26,6 @@ def loading(module: str) -> Iterator[None]:
 
 
 def refuse_cluster() -> None:
-    """Raises :class:`BadRequest` while a module is loaded for a node."""
+    """Forbid starting a cluster, by raising :class:`BadRequest`, if a user module is being imported for a node."""
     if module := _module.get():
         raise BadRequest(f'{module} starts a cluster when it is imported; put that below `if __name__ == "__main__":`')

@@ -1,8 +1,8 @@
-"""The composition root: ``NodeConfig`` + ``Env`` -> ``Node``, and the ways a real node process runs.
+"""The composition root: builds a :class:`Node` from a ``NodeConfig`` and an ``Env``, and runs it in a real process.
 
-The order of start: what lies on the disk, then the endpoint with every service registered (so that whoever watches can
-subscribe before anything happens), then membership. A node counts as started when it answers calls; it is *ready* when
-it is online in its own view.
+A node first recovers its state from the disk. It then starts the endpoint with every service registered, so that
+observers can subscribe before anything happens. Last, it joins the cluster. A node counts as started when it answers
+calls, and as *ready* when it is online in its own membership view.
 """
 
 from __future__ import annotations
@@ -42,30 +42,36 @@ from gostore.system.allocator import manage_memory
 from gostore.system.interfaces import ALL
 
 EXIT_FATAL: Final = 70
-"""Exit status of a node that could not go on (EX_SOFTWARE of sysexits.h)."""
+"""The exit status of a node that stopped after a fatal error (EX_SOFTWARE of sysexits.h)."""
 
 LOOK_S: Final = 0.1
-"""So often a node that leaves looks whether it still holds anything."""
+"""The interval in seconds at which a leaving node polls whether it still holds any shards or chunks."""
 
 FINISH_TIMEOUT_S: Final = 1.5
-"""For what was begun when the node is told to stop. Longer: more is answered; shorter: a stop is sooner."""
+"""Seconds that a stopping node waits for requests in flight. More lets more of them finish, but delays the stop."""
 
 HAND_OVER_TIMEOUT_S: Final = 0.25
-"""For other nodes to take over the groups. It takes some round trips and syncs, unless they are stopping, too."""
+"""Seconds that a stopping node waits for other nodes to take over the leadership of its Raft groups.
+
+The transfer takes a few round trips and syncs, unless the other nodes are stopping too.
+"""
 
 STOP_TIMEOUT_S: Final = 2.0
-"""A graceful stop that takes longer is cut short: what was acknowledged is on the disk already."""
+"""Seconds after which a graceful stop is aborted. This is safe because acknowledged writes are already on disk."""
 
 
 class _Members:
-    """comm's resolver; it is needed before membership, which needs comm, exists."""
+    """The endpoint's resolver from node names to addresses, filled in once the membership service exists.
+
+    The endpoint needs a resolver, but must be created before the membership service, which depends on it.
+    """
 
     def __init__(self) -> None:
         self.address: Callable[[str], Address | None] = lambda name: None
 
 
 def _raft_tunables(config: NodeConfig) -> RaftTunables:
-    """The constants of the profile, except for those that are set."""
+    """Return the Raft timing constants of the configured profile, overridden by any explicit ``raft`` settings."""
     profile, chosen = PROFILES[config.cls.profile], config.raft
     election_s = chosen.election_timeout_s or max(profile.election_timeout_s, 2 * chosen.heartbeat_s)
     return replace(
@@ -78,23 +84,24 @@ def _raft_tunables(config: NodeConfig) -> RaftTunables:
 
 
 class Node(Stoppable):
-    """One node: every service over one endpoint, one log and one chunk store."""
+    """One node of the store. All its services share one RPC endpoint, one write-ahead log and one chunk store."""
 
     def __init__(self, config: NodeConfig, env: Env) -> None:
         super().__init__()
         self.config = config
         self.env = env
         self.status = 0
-        """Not 0 if it could not go on."""
+        """The exit status: 0, or :data:`EXIT_FATAL` after a fatal error."""
         self.left = False
-        """Whether it was removed for good."""
+        """Whether the node was permanently removed from the cluster."""
         self._stops: list[Callable[[], Coroutine[Any, Any, None]]] = []
         env.on_fatal = self._on_fatal
 
     async def start(self) -> None:
-        """Return when the node answers calls; it joins its cluster in the background.
+        """Start the node and return once it answers calls. It joins its cluster in the background.
 
-        Raises a :class:`GoStoreError` (``ConfigError``, ``Corrupt``) when it cannot; what had been started is stopped.
+        If it cannot start, it stops the parts that were started and raises a :class:`GoStoreError` (``ConfigError``,
+        ``Corrupt``).
         """
         try:
             await self._start()
@@ -131,7 +138,7 @@ class Node(Stoppable):
             env, self.endpoint, self.wal, self.groups, config, PolicySource.from_wire(policy) if policy else None
         )
         members.address = self.cls.address
-        self.cls.drains.append(self._give_away)
+        self.cls.drains.append(self._wait_drained)
         self.cls.on_left = self._on_left
         self.db = DbService(env, self.endpoint, self.cls, self.wal, self.groups, config, saved)
         self.fs = FsService(env, self.endpoint, self.cls, self.db.database, self.blobs, config, local=self.db.local)
@@ -155,7 +162,7 @@ class Node(Stoppable):
         await self._run(self.fs.start, self.fs.stop)
         await self._run(self.user.start, self.user.stop)
         env.events.publish("node_started", incarnation=self.endpoint.incarnation)
-        if recovered is not None and recovered.lost:  # and not a node that came later
+        if recovered is not None and recovered.lost:  # Skip a node that joined only after the recovery.
             env.log.warning("%s went through the recovery %s from a lost majority", env.name, recovered.id)
             env.events.publish(
                 "lost_majority", recovery=recovered.id, groups=list(recovered.groups), lost=list(recovered.lost)
@@ -169,8 +176,8 @@ class Node(Stoppable):
         self._stops.append(stop)
         await start()
 
-    async def _give_away(self) -> None:
-        """Until nothing is held here: the others copy it, as it is off the rings."""
+    async def _wait_drained(self) -> None:
+        """Wait until this node holds no shards or chunks. It has left the rings, so other nodes copy its data."""
         while True:
             if not self.db.status()["holds"] and not self.fs.status()["chunks"]:
                 return
@@ -196,46 +203,50 @@ class Node(Stoppable):
         self._ended.set()
 
     async def finish(self) -> None:
-        """Before an orderly stop: answer what was begun, refuse what is new, and let other nodes lead the groups."""
+        """Prepare for a graceful stop: finish requests in flight, reject new ones, and transfer Raft leaderships."""
         if self.status or self.left:
             return
         try:
             self.db.end_watches()
-            await asyncio.gather(self._answer_begun(), self.rest.stop())
+            await asyncio.gather(self._finish_requests(), self.rest.stop())
             await self.groups.hand_over(HAND_OVER_TIMEOUT_S)
         except Exception:
-            self.env.log.exception("%s stops at once", self.env.name)
+            self.env.log.exception("%s could not prepare a graceful stop and stops immediately", self.env.name)
 
-    async def _answer_begun(self) -> None:
+    async def _finish_requests(self) -> None:
         try:
             async with asyncio.timeout(FINISH_TIMEOUT_S):
                 await self.endpoint.finish()
         except TimeoutError:
-            self.env.log.info("some requests take long, and are cut short")
+            self.env.log.info("some requests did not finish in time and are aborted")
 
     async def stop(self) -> None:
-        """Stop everything in the reverse order of its start. May be called again."""
+        """Stop all parts of the node in the reverse order of their start. Calling it again has no effect."""
         while self._stops:
             stop = self._stops.pop()
             try:
                 await stop()
             except Exception:
-                # The rest must be stopped all the same.
+                # The remaining parts must still be stopped.
                 self.env.log.exception("%s while stopping", stop)
         await self.env.tasks.stop()
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """See :func:`gostore.process.forked`. ``sockets``: bound ones by ``"tcp"``, ``"udp"``, ``"rest"``."""
+    """Run a node in a process forked by the zygote and return its exit status; see :func:`gostore.process.forked`.
+
+    ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``.
+    """
     return forked(lambda on_ready: _serve(config, sockets, on_ready, added=True), ready_fd)
 
 
 def run(config: NodeConfig, *, on_ready: Callable[[dict[str, Any]], None], added: bool = False) -> None:
-    """One node in this process until it is told to stop (SIGTERM, SIGINT).
+    """Run one node in this process until it is asked to stop (SIGTERM, SIGINT).
 
-    ``added``: on purpose, so that it is a new node if one was removed from this directory.
+    ``added`` means that the node is being added deliberately. If the data directory belongs to a removed node, its
+    files are then set aside and the node starts as a new member.
 
-    Raises a :class:`GoStoreError` when it cannot start, and ``SystemExit`` when it could not go on.
+    Raises a :class:`GoStoreError` if the node cannot start, and ``SystemExit`` after a fatal error.
     """
     status = loops.run(_serve(config, {}, on_ready, added=added))
     if status:
@@ -246,13 +257,15 @@ async def _serve(
     config: NodeConfig, sockets: dict[str, socket.socket], on_ready: Callable[[dict[str, Any]], None], *, added: bool
 ) -> int:
     data_dir = Path(config.data_dir)
-    former = set_aside(data_dir) if added else None
+    old_files = set_aside(data_dir) if added else None
     refuse_removed(config.name, data_dir)
     async with node_of(Node, config, sockets) as node:
         env = node.env
         env.tasks.start(manage_memory(), name="return memory")
-        if former is not None:
-            env.log.warning("a removed node was in %s; its files are in %s now, and can be deleted", data_dir, former)
+        if old_files is not None:
+            env.log.warning(
+                "a removed node was in %s; its files are in %s now, and can be deleted", data_dir, old_files
+            )
         refuse_copy(data_dir)
         await node.start()
         address = node.endpoint.address
@@ -275,5 +288,5 @@ async def _serve(
                 await node.stop()
         except TimeoutError:
             env.log.warning("the stop took longer than %s s and was cut short", STOP_TIMEOUT_S)
-            await node.groups.stop()  # or it would take the end of the log for a failure of the disk
+            await node.groups.stop()  # Otherwise the groups would mistake the closed log for a disk failure.
         return node.status

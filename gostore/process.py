@@ -1,4 +1,4 @@
-"""The life of a process that runs one node, whatever the node serves."""
+"""The entry point and signal handling of a process that runs one node, whether a store node or a protocol node."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ Figures = dict[str, Any]
 
 
 class Stoppable:
-    """A node that runs until it is asked to stop, or until an error ends it."""
+    """The base class of a node that runs until it is asked to stop or hits a fatal error."""
 
     def __init__(self) -> None:
         self._ended = asyncio.Event()
 
     def request_stop(self) -> None:
-        """End :meth:`wait_ended`; its caller stops the node."""
+        """Ask the node to stop. This makes :meth:`wait_ended` return, and its caller then stops the node."""
         self._ended.set()
 
     async def wait_ended(self) -> None:
@@ -40,19 +40,19 @@ N = TypeVar("N", bound=Stoppable)
 
 
 def forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
-    """Run ``serve(on_ready)`` in a process that the zygote has forked; returns the exit status.
+    """Run ``serve(on_ready)`` in a process that the zygote has forked, and return the exit status.
 
-    One JSON line on ``ready_fd`` tells that the node answers calls (``{"ready": {...}}``), or why it does not
-    (``{"error": [...]}``, as ``GoStoreError.to_wire``).
+    One JSON line on ``ready_fd`` reports either that the node answers calls (``{"ready": {...}}``) or why it could not
+    start (``{"error": [...]}``, in the format of ``GoStoreError.to_wire``).
     """
 
-    def say(line: Figures) -> None:
+    def report(line: Figures) -> None:
         os.write(ready_fd, json.dumps(line).encode() + b"\n")
 
     try:
-        return loops.run(serve(lambda figures: say({"ready": figures})))
+        return loops.run(serve(lambda details: report({"ready": details})))
     except GoStoreError as error:
-        say({"error": error.to_wire()})
+        report({"error": error.to_wire()})
         return EXIT_CONFIG
 
 
@@ -60,7 +60,7 @@ def forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]
 async def node_of(
     make: Callable[[NodeConfig, Env], N], config: NodeConfig, sockets: dict[str, socket.socket]
 ) -> AsyncIterator[N]:
-    """The node with its environment; SIGTERM and SIGINT ask it to stop. Its disk is closed at the end."""
+    """Yield a new node with a real environment. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""
     logging.basicConfig(format=LOG_FORMAT, level=logging.INFO)
     env = real_env(config.name, config.data_dir, sockets=sockets)
     node, loop = make(config, env), asyncio.get_running_loop()

@@ -298,7 +298,7 @@ def test_tasks_are_owned_and_their_errors_reported() -> None:
         assert (reported, tasks.failed, len(tasks)) == ([("n1/c", "no")], 1, 2)
         await tasks.stop()
         assert (ended, len(tasks)) == (["a", "b"], 0)
-        with pytest.raises(RuntimeError, match="starts no task 'd'"):
+        with pytest.raises(RuntimeError, match="cannot start the task 'd'"):
             tasks.start(wait("d"), name="d")
 
     asyncio.run(main())
