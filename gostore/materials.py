@@ -29,8 +29,7 @@ def folder(kind: str) -> Path:
     """Return the directory in which ``notebooks``, ``labs`` or ``docs`` is installed. Raises ``NotFound``."""
     if kind not in KINDS:
         raise BadRequest(f"kind = {kind!r}: allowed are {', '.join(KINDS)}")
-    package = Path(__file__).parent
-    candidates = (package / "_materials" / kind, package.parent / kind)
+    candidates = (PACKAGE_ROOT / "_materials" / kind, PACKAGE_ROOT.parent / kind)
     for candidate in candidates:
         if candidate.is_dir():
             return candidate

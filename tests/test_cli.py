@@ -208,7 +208,7 @@ def test_a_cluster_goes_on_after_its_majority_is_lost(tmp_path: Path) -> None:
     told = invoke("recover", *at, "--lost", "n2", "--lost", "n3")
     assert told.exit_code == 1
     assert "UNSAFE RECOVERY" in told.output
-    assert "shard 0: of " in told.output
+    assert "shard 0: n1 will be the only voter (previously " in told.output
     assert "IS LOST" in told.output
     assert "nothing was changed" in told.output
     done = figures("recover", *at, "--lost", "n2", "--lost", "n3", "--unsafe-accept-lost-writes")

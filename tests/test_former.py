@@ -163,7 +163,7 @@ def test_an_installation_replaces_everything() -> None:
 def test_damage_and_later_formats_are_told() -> None:
     with pytest.raises(Corrupt, match="entry 3 follows 1"):
         read(entry(1), entry(3))
-    with pytest.raises(Corrupt, match="has no end"):
+    with pytest.raises(Corrupt, match="incomplete snapshot"):
         read(begin(2), Record(PIECE, b"a"))
     with pytest.raises(NotSupported, match="run the release that wrote it"):
         read(Record(BEGIN, msgpack.packb([0, 0, None, False, "more"])))

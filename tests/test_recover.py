@@ -270,7 +270,7 @@ def test_a_shard_of_which_nothing_is_left_begins_again_only_on_demand() -> None:
                 await recovered(cluster, survivors, lost)
             plan, secret = await recovered(cluster, survivors, lost, accept_empty_shards=True)
             assert plan.empty
-            assert "NOTHING OF IT IS LEFT" in str(plan.empty[0])
+            assert "NO REPLICA SURVIVES" in str(plan.empty[0])
             await start(cluster, survivors, secret)
             await cluster.db.create_container("a")  # its name may have been in a shard that is gone
             found = dict(await cluster.db.scan("a"))

@@ -74,7 +74,7 @@ class Continued:
 
     def space_time(self, **options: Any) -> Any:
         """Draw the original run, followed by the counterexample, as a space-time diagram."""
-        return picture("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
+        return load_view("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
 
     def _read(self, start: SimProtocolCluster) -> None:
         arrived = {event.cause for event in start.events if event.kind in ("recv", "drop")}

@@ -99,7 +99,7 @@ class Exploration:
         """
         if self._setup is None or self._setup.start is not None:
             raise BadRequest("situations() is not available for a search that began in the middle of a run (start=)")
-        return picture("situations_of_search", "situations")(self._setup, self._always, self._budget)
+        return load_view("situations_of_search", "situations")(self._setup, self._always, self._budget)
 
     def play(self) -> Any:
         """Open the counterexample in the interactive player, at its first step.

@@ -362,7 +362,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
         ``check`` is the property, in any form that ``gs.check`` accepts.
         """
-        return picture("repeat_run", "turning_point")(
+        return load_view("repeat_run", "turning_point")(
             self.run(self.recording()), self.programs(), check
         ).turning_point()
 

@@ -17,7 +17,7 @@ _BOOT = "import sys; root = sys.argv.pop(1); root in sys.path or sys.path.insert
 def command(code: str, *arguments: str) -> list[str]:
     """Return the command line that runs ``code`` in a new interpreter, with these arguments in ``sys.argv``."""
     # -P keeps a user's `random.py` in the working directory from shadowing the standard module.
-    return [sys.executable, "-P", "-c", _BOOT + code, str(Path(__file__).resolve().parents[2]), *arguments]
+    return [sys.executable, "-P", "-c", _BOOT + code, str(PACKAGE_ROOT.resolve().parent), *arguments]
 
 
 def places() -> list[str]:

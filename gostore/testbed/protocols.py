@@ -201,7 +201,7 @@ class ProtocolCluster(Cluster):
 
         ``check`` is the property that the class must satisfy, as for ``gs.check``.
         """
-        return picture("situations_of", "situations")(self, check)
+        return load_view("situations_of", "situations")(self, check)
 
     def apps(self) -> dict[str, Any]:
         """Return the user's protocol objects, by node. Only a simulation supports this."""

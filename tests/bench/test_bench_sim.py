@@ -33,4 +33,4 @@ def test_what_takes_long_is_measured_on_request(monkeypatch: pytest.MonkeyPatch)
 def test_only_the_simulated_world_has_a_longer_form() -> None:
     refused = CliRunner().invoke(main, ["bench", "rpc", "--full"])
     assert refused.exit_code != 0
-    assert "--full: `bench rpc` has no longer form" in refused.output
+    assert "--full: `bench rpc` has no extended version" in refused.output

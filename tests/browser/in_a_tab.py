@@ -213,7 +213,7 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     assert "hint: Whom has n2 asked?" in text(page.run(page.code("whoever_is_inside_is_alone")))
     launched = text(page.run(page.code("gs.launch")))
     assert launched == (
-        "gs.launch runs on a computer only, as a browser tab has no processes; use gs.simulate(...) here.\n"
+        "gs.launch needs a local installation, as a browser cannot start processes; use gs.simulate(...) here.\n"
     )
     marks = page.code(".grade(Turn)")
     page.run(marks)

@@ -130,7 +130,7 @@ def test_what_came_of_a_click_stays_on_the_screen(opened: Callable[..., Any], fe
     page = opened(scene(feed, feed.snapshot(5)))
     click(page, "[data-node=n2]")
     click(page, "[data-act=restart]")
-    answer = {"type": "done", "what": "restart", "node": "n2", "error": "restart does not fit: n2 is running"}
+    answer = {"type": "done", "what": "restart", "node": "n2", "error": "restart is not possible: n2 is running"}
     page.execute_script("window.model.emit(arguments[0])", answer)
     put(page, scene(feed, feed.snapshot(5, time_s=135.0)))
     target = query(page, ".gs-target[role=status]")[0]

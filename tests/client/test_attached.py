@@ -27,7 +27,7 @@ def test_it_has_what_a_testbed_has(cluster: Testbed, monkeypatch: pytest.MonkeyP
         assert client.faults.links() == fault.links
         assert cluster.call_sync("n1", "admin", "links")[0]["delay_s"] == 0.001
         client.cluster.wait_until_sync(lambda _: [] if len(client.events) else [("n1", "silent")], "heard", 30)
-        with pytest.raises(NotSupported, match="do it where its process runs"):
+        with pytest.raises(NotSupported, match="do it on the machine where the node runs"):
             client.faults.kill_sync("n1")
         with pytest.raises(NotSupported, match="gostore node --join"):
             client.cluster.add_node_sync()

@@ -112,7 +112,7 @@ def test_a_lesson_is_run_and_replayed_as_such() -> None:
     assert figures["runs"][0]["replay"].endswith("--replication quorum")
     assert figures["trace_sha256"] != gostore(*sim)[1]["trace_sha256"]
     output = CliRunner().invoke(main, ["sim", "--help"]).output
-    assert "primary_backup and quorum are lessons" in " ".join(output.split())
+    assert "primary_backup and quorum are teaching modes" in " ".join(output.split())
 
 
 def test_options_that_do_not_fit() -> None:

@@ -202,7 +202,7 @@ class Nothing:
 
 def test_none_is_no_answer_and_the_timeout_says_so() -> None:
     with gs.simulate(2, protocol=Nothing) as cluster:
-        with pytest.raises(Timeout, match=r"request.reply\(\) answers with None"):
+        with pytest.raises(Timeout, match=r"call request.reply\(\) to reply with None"):
             cluster.ask_sync("n1", "get", timeout_s=1)
         cluster.faults.kill_sync("n2")
         with pytest.raises(Timeout) as caught:  # whose death may be the reason

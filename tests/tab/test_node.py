@@ -49,8 +49,8 @@ def test_a_tab_answers_as_a_computer_does(labs: tuple[str, ...], mistakes: int) 
     tab = lines([*map(str, node), str(mistakes), *labs])
     computer = lines([sys.executable, str(script), str(ROOT / "labs"), str(mistakes), *labs])
     assert tab.pop("refused") == [
-        "gs.launch runs on a computer only, as a browser tab has no processes; use gs.simulate(...) here.",
-        "gs.connect runs on a computer only, as a browser tab has no processes.",
+        "gs.launch needs a local installation, as a browser cannot start processes; use gs.simulate(...) here.",
+        "gs.connect needs a local installation, as a browser cannot start processes.",
     ]
     assert tab.keys() == computer.keys()
     assert len(tab) > len(labs)

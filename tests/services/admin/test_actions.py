@@ -51,16 +51,16 @@ def start(*names: str) -> Step:
         (kill("n2"), "n2 is offline: .* run: gostore remove n2", lambda c: c.nodes["n2"].remove_sync()),
         (
             lambda c: c.faults.pause_sync("n2"),
-            "n2 does not answer: look whether its process is stopped|n2 is offline: start it again",
+            "n2 does not answer: check whether its process is stopped|n2 is offline: start it again",
             lambda c: c.faults.resume_sync("n2"),
         ),
         (
             lambda c: c.faults.partition_sync(["n2"]),
-            "n2 does not answer.*whether a firewall closes its ports|n2 is offline",
+            "n2 does not answer.*whether a firewall blocks its ports|n2 is offline",
             lambda c: c.faults.heal_sync(),
         ),
         (kill("n1", "n2", "n3"), "the cluster has no master: start n1 and n2 and n3 again", start("n1", "n2", "n3")),
-        (kill(*ALL), "no node answers: look whether the nodes run", start(*ALL)),
+        (kill(*ALL), "no node answers: check that the nodes are running", start(*ALL)),
         (kill("n1", "n2", "n3"), "shards? .* no leader: start n1 and n2 and n3 again", start("n1", "n2", "n3")),
         (
             lambda c: c.faults.full_disk_sync("n3", 0),
