@@ -114,14 +114,6 @@ def _value(text: str) -> Any:
 
 def _class(named: str) -> Any:
     """Load the class that ``FILE.py:CLASS`` names. Raises :class:`BadRequest` if that fails."""
-    import runpy
+    from gostore.usercode.references import load_reference
 
-    file, _, name = named.rpartition(":")
-    if not Path(file).is_file():
-        raise BadRequest(f"--model {named}: there is no file {file}")
-    try:
-        return runpy.run_path(file)[name]
-    except KeyError:
-        raise BadRequest(f"--model {named}: {file} defines no {name}") from None
-    except Exception as error:
-        raise BadRequest(f"--model {named}: {type(error).__name__}: {error}") from None
+    return load_reference(named, "class", context=f"--model {named}")[1]

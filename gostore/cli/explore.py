@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import ast
-import importlib.util
 import sys
-from pathlib import Path
 from typing import Any
 
 import click
@@ -74,26 +72,9 @@ def explore(
 
 def load_class(where: str) -> tuple[Any, Any]:
     """Import the file of ``FILE.py:CLASS``, and return the module and the class. Raises :class:`BadRequest`."""
-    name, colon, cls = where.rpartition(":")
-    file = Path(name)
-    if not colon:
-        raise BadRequest(f"{where}: expected FILE.py:CLASS, such as turn.py:Turn")
-    if not file.is_file():
-        raise BadRequest(f"{where}: there is no file {file.absolute()}")
-    spec = importlib.util.spec_from_file_location(file.stem, file)
-    if spec is None or spec.loader is None:
-        raise BadRequest(f"{file} is not a Python file")
-    module = importlib.util.module_from_spec(spec)
-    sys.modules[file.stem] = module
-    sys.path.insert(0, str(file.parent.resolve()))
-    try:
-        spec.loader.exec_module(module)
-    except Exception as error:  # The user's file may raise anything.
-        raise BadRequest(f"{file} cannot be loaded: {type(error).__name__}: {error}") from None
-    loaded_class = getattr(module, cls, None)
-    if not isinstance(loaded_class, type):
-        raise BadRequest(f"{file} has no class {cls!r}")
-    return module, loaded_class
+    from gostore.usercode.references import load_reference
+
+    return load_reference(where, "class", context=where)
 
 
 def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:

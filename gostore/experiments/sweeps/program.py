@@ -20,18 +20,18 @@ settings::
 from __future__ import annotations
 
 import contextlib
-import importlib
 import runpy
 import sys
 import time
 import tomllib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.plot import plot
+from gostore.usercode.references import load_reference
 
 KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "settings", "plot")
 ERRORS_MAX: Final = 5
@@ -95,7 +95,9 @@ def _run_toml(path: Path) -> None:
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise ConfigError(f"{path}: {error}") from None
     _known(path, "", values, KEYS)
-    function = _function(path, values.pop("function", None))
+    name = values.pop("function", None)
+    context = f"{path}: function = {name!r}"
+    _, function = load_reference(name, "function", context=context, error=ConfigError, importable=True)
     settings, figure = values.pop("settings", {}), values.pop("plot", None)
     if not isinstance(settings, dict):
         raise ConfigError(f"{path}: settings = {settings!r}: expected a table")
@@ -120,26 +122,3 @@ def _known(path: Path, where: str, values: Mapping[str, Any], allowed: tuple[str
     for name in values:
         if name not in allowed:
             raise ConfigError(f"{path}: there is no setting {where}{name}; there are {', '.join(allowed)}")
-
-
-def _function(path: Path, name: Any) -> Callable[..., Any]:
-    module, colon, attribute = name.partition(":") if isinstance(name, str) else ("", "", "")
-    if not (module and colon and attribute):
-        raise ConfigError(f"{path}: function = {name!r}: expected FILE.py:NAME or MODULE:NAME")
-    file = Path(module).expanduser()
-    if file.suffix == ".py":
-        if not file.is_file():
-            raise ConfigError(f"{path}: function = {name!r}: there is no file {file.resolve()}")
-        module = file.stem
-        if (folder := str(file.resolve().parent)) != sys.path[0]:
-            sys.path.insert(0, folder)  # the sweep's worker processes need it too
-    try:
-        imported = importlib.import_module(module)
-    except ImportError as error:
-        raise ConfigError(f"{path}: function = {name!r}: {error}") from None
-    if file.suffix == ".py" and Path(getattr(imported, "__file__", None) or "").resolve() != file.resolve():
-        raise ConfigError(f"{path}: function = {name!r}: {module} has the name of another module; rename the file")
-    function = getattr(imported, attribute, None)
-    if not callable(function):
-        raise ConfigError(f"{path}: function = {name!r}: {module} has no function {attribute}")
-    return function  # type: ignore[no-any-return]

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import importlib
 import inspect
-import os
-import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,6 +15,7 @@ from gostore.env import Env
 from gostore.services.user.declare import SLOT, functions_of, name_of
 from gostore.usercode.failures import describe_failure
 from gostore.usercode.loader import load_policy
+from gostore.usercode.references import load_reference
 
 if TYPE_CHECKING:
     from gostore.services.user.node import Membership, ServiceNode
@@ -82,21 +80,12 @@ def _from_source(wire: dict[str, Any], env: Env) -> tuple[type, PolicySource]:
 
 
 def class_named(text: str) -> type:
-    """Import and return the service class named by ``module:Name``, also searching the working directory.
+    """Import and return the service class named by ``MODULE:CLASS`` or ``FILE.py:CLASS``.
 
     Raises :class:`ConfigError` if the class cannot be imported.
     """
-    module, colon, name = text.partition(":")
-    if not colon or not module or not name:
-        raise ConfigError(f"services = {text!r}: expected MODULE:CLASS, such as counter:Counter")
-    if os.getcwd() not in sys.path:
-        sys.path.append(os.getcwd())
-    try:
-        imported = getattr(importlib.import_module(module), name)
-    except (ImportError, AttributeError) as error:
-        raise ConfigError(f"services = {text!r}: {error}") from None
-    name_of(imported)
-    cls: type = imported
+    cls: type = load_reference(text, "class", context=f"services = {text!r}", error=ConfigError, importable=True)[1]
+    name_of(cls)
     return cls
 
 

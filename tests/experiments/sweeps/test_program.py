@@ -66,7 +66,7 @@ def test_a_python_file_is_a_script(tmp_path):
     [
         ("a.toml", "functions = 1", "there is no setting functions"),
         ("a.toml", "seeds = 3", "expected FILE.py:NAME"),
-        ("a.toml", "function = 'json:nothing'", "json has no function nothing"),
+        ("a.toml", "function = 'json:nothing'", "json has no function 'nothing'"),
         ("a.toml", "function = ", "a.toml"),
         ("a.py", "x = 1", "it does not call gs.sweep"),
         ("a.txt", "", "expected a Python"),

@@ -1,0 +1,73 @@
+"""Loads a class or function that the user names as ``FILE.py:NAME`` or ``MODULE:NAME``, in a command or a setting."""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import os
+import sys
+from importlib.machinery import SourceFileLoader
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Literal
+
+from gostore.core.errors import BadRequest, GoStoreError
+from gostore.usercode.modules import is_own
+
+
+def load_reference(
+    reference: Any,
+    kind: Literal["class", "function"],
+    *,
+    context: str,
+    error: type[GoStoreError] = BadRequest,
+    importable: bool = False,
+) -> tuple[ModuleType, Any]:
+    """Return the module and the class or function that ``reference`` names.
+
+    A file's folder is added to ``sys.path``, so that the file can import its neighbours. A module is also looked for in
+    the working directory. With ``importable``, a file is loaded by a normal import, so that other processes can find
+    the same module by its name; otherwise it is executed afresh.
+
+    Raises ``error`` with a message that starts with ``context``, which should show the argument and its value.
+    """
+    location, colon, name = reference.rpartition(":") if isinstance(reference, str) else ("", "", "")
+    if not (location and colon and name):
+        word = "CLASS" if kind == "class" else "NAME"
+        raise error(f"{context}: expected FILE.py:{word} or MODULE:{word}")
+    file = Path(location).expanduser()
+    is_module = file.suffix != ".py" and all(part.isidentifier() for part in location.split("."))
+    is_module = is_module and (importable or not file.is_file())
+    if not is_module and not file.is_file():
+        raise error(f"{context}: there is no file {file.absolute()}")
+    try:
+        module = _import_module(location) if is_module else _load_file(file.resolve(), importable=importable)
+    except Exception as cause:  # The user's code may raise anything.
+        raise error(f"{context}: {location} cannot be loaded: {type(cause).__name__}: {cause}") from None
+    if not is_module and Path(getattr(module, "__file__", None) or "").resolve() != file.resolve():
+        raise error(f"{context}: {file.stem} has the name of another module; rename the file")
+    value = getattr(module, name, None)
+    if not (isinstance(value, type) if kind == "class" else callable(value)):
+        raise error(f"{context}: {location} has no {kind} {name!r}")
+    return module, value
+
+
+def _import_module(name: str) -> ModuleType:
+    if os.getcwd() not in sys.path:
+        sys.path.append(os.getcwd())
+    return importlib.import_module(name)
+
+
+def _load_file(file: Path, *, importable: bool) -> ModuleType:
+    if sys.path[:1] != [str(file.parent)]:
+        sys.path.insert(0, str(file.parent))
+    if importable:
+        return importlib.import_module(file.stem)
+    # A file such as queue.py must not replace a module of Python or of a library, which GoStore needs.
+    is_taken = file.stem in sys.stdlib_module_names or (file.stem in sys.modules and not is_own(file.stem))
+    name = f"{file.stem}_file" if is_taken else file.stem
+    loader = SourceFileLoader(name, str(file))
+    spec: Any = importlib.util.spec_from_file_location(name, file, loader=loader)
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    loader.exec_module(module)
+    return module
