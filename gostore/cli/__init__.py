@@ -6,6 +6,7 @@ runs.
 
 import click
 
+from gostore.cli.bench import bench
 from gostore.cli.check import check
 from gostore.cli.cluster import add, demo, node, recover, remove, token, up
 from gostore.cli.completion import completion
@@ -17,8 +18,9 @@ from gostore.cli.glossary import glossary
 from gostore.cli.lab import lab
 from gostore.cli.materials import materials
 from gostore.cli.reproduce import reproduce
-from gostore.cli.research import bench, sim, trace
+from gostore.cli.sim import sim
 from gostore.cli.status import status
+from gostore.cli.trace import trace
 from gostore.cli.workload import test
 
 __all__ = ["accessors", "main"]

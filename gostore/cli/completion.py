@@ -62,6 +62,5 @@ def completion(shell: str) -> None:
     completion_class = _Bash if shell == "bash" else get_completion_class(shell)
     if completion_class is None:
         raise BadRequest(f"{shell}: allowed are {', '.join(SHELLS)}")
-    from gostore.cli import main
-
+    main = click.get_current_context().find_root().command
     click.echo(completion_class(main, {}, "gostore", "_GOSTORE_COMPLETE").source())

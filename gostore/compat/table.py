@@ -7,6 +7,7 @@ from typing import Final
 
 # fmt: off
 MOVED_MODULES: Final[dict[str, str]] = {
+    "gostore.cli.research": "gostore.cli.sim",
     "gostore.experiments.row_file": "gostore.experiments.resumable",
     "gostore.experiments.rows": "gostore.experiments.resumable",
     "gostore.pictures": "gostore.lazy_views",
@@ -22,6 +23,8 @@ MERGED_MODULES: Final[dict[str, str]] = {
 """The module that has taken over the content of each removed module."""
 
 DEFINITIONS: Final[dict[str, str]] = {
+    "gostore.cli.research:bench": "gostore.cli.bench:bench",
+    "gostore.cli.research:trace": "gostore.cli.trace:trace",
     "gostore.faults.nemesis:DISKS": "gostore.faults.generators:DISKS",
     "gostore.faults.nemesis:GAP_S": "gostore.faults.generators:GAP_S",
     "gostore.faults.nemesis:LASTING_S": "gostore.faults.generators:LASTING_S",

@@ -380,14 +380,16 @@ class Group:
         self._groups.deadlines.add(future, deadline_s, self._not_confirmed)
         await future
 
-    def testimony(self) -> bytes:
+    def read_confirmation(self) -> bytes:
         """Return the read confirmation that a follower attaches to a read that it forwards to the leader.
 
         It encodes the group, this replica and its current term; see :meth:`is_confirmed_by`.
         """
-        return b"" if self.raft is None else self._testimony(self._replicas.me, self.raft.term)
+        return b"" if self.raft is None else self._confirmation_of(self._replicas.me, self.raft.term)
 
-    def _testimony(self, replica: str, term: int) -> bytes:
+    testimony = read_confirmation  # The name in earlier releases.
+
+    def _confirmation_of(self, replica: str, term: int) -> bytes:
         return f"{self.number} {replica} {term}".encode()
 
     def is_confirmed_by(self, node: str, testimony: bytes) -> bool:
@@ -401,7 +403,7 @@ class Group:
             raft is not None
             and self.serves
             and self.applied == raft.log.committed
-            and testimony == self._testimony(replica, raft.term)
+            and testimony == self._confirmation_of(replica, raft.term)
             and raft.log.configuration.won({raft.name: True, replica: True})
         )
 

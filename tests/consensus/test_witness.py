@@ -24,7 +24,7 @@ def led_by_n1(world, **options):
 
 
 def confirms(cluster, witness, leader):
-    return cluster.group(leader).is_confirmed_by(witness, cluster.group(witness).testimony())
+    return cluster.group(leader).is_confirmed_by(witness, cluster.group(witness).read_confirmation())
 
 
 def test_one_follower_of_three_confirms_its_leader_and_nobody_else(world):
@@ -34,13 +34,13 @@ def test_one_follower_of_three_confirms_its_leader_and_nobody_else(world):
     assert not confirms(cluster, "n1", "n1")
 
 
-def test_a_testimony_holds_for_its_own_node_and_group_only(world):
+def test_a_read_confirmation_holds_for_its_own_node_and_group_only(world):
     cluster = led_by_n1(world, count=4)
     cluster.wait_leader(3, among=("n1",))
     cluster.wait_equal(number=3)
-    assert cluster.group("n1", 3).is_confirmed_by("n2", cluster.group("n2", 3).testimony())
-    assert not cluster.group("n1", 3).is_confirmed_by("n2", cluster.group("n2", 0).testimony())
-    assert not cluster.group("n1", 3).is_confirmed_by("n3", cluster.group("n2", 3).testimony())
+    assert cluster.group("n1", 3).is_confirmed_by("n2", cluster.group("n2", 3).read_confirmation())
+    assert not cluster.group("n1", 3).is_confirmed_by("n2", cluster.group("n2", 0).read_confirmation())
+    assert not cluster.group("n1", 3).is_confirmed_by("n3", cluster.group("n2", 3).read_confirmation())
 
 
 def test_a_follower_that_has_voted_for_a_successor_does_not_confirm_the_deposed_leader(world):

@@ -75,7 +75,7 @@ class Router:
         self._loop = asyncio.get_running_loop()
         self._candidates = candidates
         self._serve = serve
-        self._testimony = testimony
+        self._read_confirmation = testimony
         self._leaders: dict[int, str] = {}  # The cached leader of each shard.
         self._changed = asyncio.Event()
         self._asked: dict[int, dict[asyncio.Timeout, str]] = {}
@@ -214,7 +214,7 @@ class Router:
         self, name: str, shard: int, function: str, args: list[Any], deadline_s: float, attempt_s: float
     ) -> Any:
         timeout_s = min(deadline_s - self._loop.time(), attempt_s)
-        data = self._testimony(shard) if function in WITNESSED else b""
+        data = self._read_confirmation(shard) if function in WITNESSED else b""
         in_flight = self._asked.setdefault(shard, {})
         limit = asyncio.timeout(None)
         try:

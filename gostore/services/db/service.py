@@ -103,7 +103,7 @@ class DbService:
         policy = policy_of(config, env)
         self._all_serve = issubclass(policy, Quorum)
         """Whether the replication policy is leaderless, so that every replica serves reads and writes."""
-        self._router = Router(endpoint, self._candidates, self._serve, self._testimony)
+        self._router = Router(endpoint, self._candidates, self._serve, self._read_confirmation)
         self.database = Database(env, self._router, config.db, f"{env.name}.{endpoint.incarnation}")
         context = ShardContext(
             env=env,
@@ -214,9 +214,9 @@ class DbService:
         owners = self._owners(self._cls.view, shard)
         return owners if known is None else tuple(dict.fromkeys((known, *owners)))
 
-    def _testimony(self, shard: int) -> bytes:
+    def _read_confirmation(self, shard: int) -> bytes:
         group = self._groups.opened.get(GROUPS_FROM + shard)
-        return b"" if group is None else group.testimony()
+        return b"" if group is None else group.read_confirmation()
 
     def _drops_begun(self) -> dict[str, int]:
         """Return name -> record version of the containers being dropped whose catalogue records this node serves."""

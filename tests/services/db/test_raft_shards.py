@@ -79,7 +79,7 @@ def test_a_read_that_a_follower_passes_on_needs_no_message_of_the_group(read: st
     play(scenario)
 
 
-def test_a_testimony_confirms_no_read_that_begins_after_its_own() -> None:
+def test_a_read_confirmation_confirms_no_read_that_begins_after_its_own() -> None:
     """A task that the first read leaves behind has its context variables."""
 
     async def scenario(cluster: Cluster) -> None:

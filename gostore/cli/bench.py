@@ -1,0 +1,46 @@
+"""``gostore bench``: run benchmarks, and compare with other systems in the same run."""
+
+from __future__ import annotations
+
+import click
+
+from gostore.cli.common import command, print_json, say
+from gostore.core.errors import BadRequest
+
+
+@click.command()
+@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs"]))
+@click.option(
+    "--vs",
+    default="",
+    help="Other systems to compare with, separated by commas (launch: dask; db: etcd, redis, pysyncobj; "
+    "rpc: aiorpcx, rpyc, pyzmq, grpc, raw).",
+)
+@click.option("--rounds", default=5, show_default=True, type=click.IntRange(1, 100))
+@click.option("--full", is_flag=True, help="For sim: also measure memory growth and 1,000 members (half an hour).")
+@command
+def bench(what: str, vs: str, rounds: int, full: bool) -> None:
+    """Run a benchmark, comparing GoStore with other systems in the same run. A ratio above 1 favours GoStore."""
+    peers = [peer for peer in vs.split(",") if peer]
+    if full and what != "sim":
+        raise BadRequest(f"--full: `bench {what}` has no extended version; leave it out")
+    if what == "sim":
+        from gostore.bench.sim import bench_sim
+
+        if peers:
+            raise BadRequest(
+                f"--vs {vs}: no peer simulates this node; `bench sim` compares with the targets it was set"
+            )
+        cases = bench_sim(rounds=rounds, full=full, progress=say)
+    else:
+        from gostore.bench.db import bench_db
+        from gostore.bench.fs import bench_fs
+        from gostore.bench.launch import bench_launch
+        from gostore.bench.rpc import bench_rpc
+
+        benches = {"db": bench_db, "fs": bench_fs, "launch": bench_launch, "rpc": bench_rpc}
+        cases = benches[what](peers, rounds=rounds, progress=say)
+    for case in cases:
+        peer = f"   {case['peer_name']} {case['peer']} {case['unit']}, ratio {case['ratio']}" if case["peer"] else ""
+        click.echo(f"{case['name']:<52} {case['ours']} {case['unit']}{peer}")
+    print_json({"bench": what, "cases": cases})

@@ -1,0 +1,87 @@
+"""``gostore sim``: run or replay deterministic simulations of the store with faults."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from gostore.cli.common import FILE, FOLDER, command, report, say, seed_option, wants_json
+from gostore.core.errors import BadRequest
+
+
+@click.command()
+@click.option("--nodes", default=5, show_default=True, type=click.IntRange(1, 64), help="Number of simulated nodes.")
+@seed_option
+@click.option(
+    "--seeds", default=1, show_default=True, type=click.IntRange(1, 1_000_000), help="Number of seeds, from --seed on."
+)
+@click.option(
+    "--seconds",
+    default=30.0,
+    show_default=True,
+    type=click.FloatRange(0, 3600, min_open=True),
+    help="Virtual seconds of load and faults.",
+)
+@click.option(
+    "--faults",
+    "profile",
+    default="swarm",
+    show_default=True,
+    help="The fault profile: none, crash, network, promised, swarm, disks or busy.",
+)
+@click.option(
+    "--replication", default="raft", show_default=True, type=click.Choice(["raft", "primary_backup", "quorum"]),
+    help="The replication policy of db; primary_backup and quorum are teaching modes that violate its guarantees.",
+)  # fmt: skip
+@click.option(
+    "--shards",
+    default=16,
+    show_default=True,
+    type=click.IntRange(1, 1024),
+    help="Number of db shards; fewer run faster.",
+)
+@click.option(
+    "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Number of processes; 0: one per CPU core."
+)
+@click.option(
+    "--tally", metavar="FILE", type=FILE,
+    help="Record each finished run in this file, and skip the seeds that it already has for this commit.",
+)  # fmt: skip
+@click.option(
+    "--shrink", "tries", default=64, show_default=True, type=click.IntRange(min=0),
+    help="The maximum number of runs for minimizing the fault schedule of the first failing seed.",
+)  # fmt: skip
+@click.option("--replay", "token", metavar="TOKEN", help="Replay the token that a failed run printed.")
+@click.option(
+    "--at", "moment", metavar="N", type=click.IntRange(min=0), help="With --replay: show all nodes at event N."
+)
+@click.option(
+    "--save", metavar="DIR", type=FOLDER,
+    help="Write the journal and the space-time diagram of the first failing run (or of the replay) there.",
+)  # fmt: skip
+@command
+def sim(
+    nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
+    tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None,
+) -> None:  # fmt: skip
+    """Run deterministic simulations with faults and all checks.
+
+    The same seed gives the same trace. A failing run prints a token for --replay.
+    """
+    from gostore.experiments import sim_command
+    from gostore.experiments.soak import SoakPlan
+
+    if token is not None:
+        summary = sim_command.replay_run(token, moment, save, say)
+    elif moment is not None:
+        raise BadRequest("--at goes with --replay: it stops the replayed run at that event")
+    else:
+        plan = SoakPlan(nodes, seconds, profile, replication, shards)
+        summary = sim_command.run_seeds(
+            range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
+        )
+    report(summary, title="simulation")
+    if summary["violations"] or summary["unknown"]:
+        sys.exit(1)
