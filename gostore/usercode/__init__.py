@@ -1,38 +1,43 @@
-"""The user's own class: what it consists of, how it gets to another process, and how it runs there.
+"""Capture the source code of a user's class, send it to other processes, and run it there within resource limits.
 
 Theory of operation
 -------------------
-A student or researcher writes a class in a notebook, a script or a module.
-Nodes, graders and the workers of a sweep run it in other processes, and so does a simulated node, which must share no
-state with the program. **What they run equals what the program has at this moment**, however it came to be.
+A student or researcher writes a class in a notebook, a script or a module. Nodes, graders and the workers of a sweep
+run that class in other processes. A simulated node also runs its own copy, because it must share no state with the
+user's program. **The copy equals the class that the program has in memory at this moment**, including changes made
+after the class was defined.
 
-*Finding.* The result is always a :class:`~gostore.core.slots.PolicySource`: source text that defines the class with
-all that it uses, and the places in the user's cells that its lines come from. There are two finders.
+*Capture.* The result is always a :class:`~gostore.core.slots.PolicySource`: source code that defines the class and its
+dependencies, with a map from its lines to the user's cells. There are two ways to obtain it.
 
-* ``live`` starts from the class object of a running program. The object is the truth. ``texts`` looks for the text
-  that it was made from: in its file, in the cells of the notebook, under magics. ``compare`` accepts a text only if it
-  compiles to the code that the live functions have, and names the attributes and defaults that were assigned since.
-  ``collector`` gathers what the class uses around it, and repeats these assignments; with ``places``, two names for one
-  list stay that. A class without a matching text is an error that says how to define it.
-* ``written`` starts from a notebook or file that was handed in, and runs nothing. It takes the statements that define
-  the names which the class uses.
+:mod:`gostore.usercode.live` starts from a class object in a running program, and treats that object as authoritative.
+:mod:`gostore.usercode.texts` searches for its source in its file and in the notebook's cells, including cells that ran
+under a magic. :mod:`gostore.usercode.compare` accepts a candidate only if it compiles to the bytecode of the live
+functions, and lists the attributes and defaults that were assigned later. :mod:`gostore.usercode.collector` gathers the
+dependencies and repeats those assignments. :mod:`gostore.usercode.places` preserves aliasing, so that two names for one
+list still refer to one list. If no source matches, the error explains how to define the class.
 
-*Travelling.* The source is plain Python, which every release can run. The user's own modules follow it in comments
-(``packing``, ``shipped``), with what the program has assigned in them (``assigned``), so that nodes import what the
-program had and not what the files hold by then. A function for the
-workers of a sweep is pickled with the texts of its classes (``parcel``). ``identity`` hashes the code behind a row of
-a sweep.
+:mod:`gostore.usercode.written` starts from a submitted notebook or file and executes nothing. It selects the statements
+that define the names which the class uses.
 
-*Loading.* ``loader`` compiles a source once and makes a module of its own for every start of a node. ``surroundings``
-is what the code finds there where a program finds its machine: the node's clocks (``clocks``), its random generators
-(``chance``), the user's modules loaded anew (``modules``), and errors for what a node must not touch.
+*Serialization.* The source is ordinary Python, which every release can run. The user's own modules are appended to it
+as comments (:mod:`gostore.usercode.packing`, :mod:`gostore.usercode.shipped`), together with the values that the
+program has assigned in them (:mod:`gostore.usercode.assigned`). Nodes therefore import the modules as the program had
+them, even if the files have changed since. A function for the workers of a sweep is pickled with the source of its
+classes (:mod:`gostore.usercode.parcel`). :mod:`gostore.usercode.identity` computes a fingerprint of the code that
+produced a row of a sweep.
 
-*Bounds.* ``steps`` counts turns of loops, calls and caught errors, so an endless callback ends at the same step on
-every machine. ``iterators`` does the same for single calls that would never return. Memory and time inside of C have
-bounds of their own (``gostore.usercode.bounds``).
+*Loading.* :mod:`gostore.usercode.loader` compiles a source once and executes it in a fresh module each time a node
+starts. :mod:`gostore.usercode.surroundings` provides the environment of that code: the node's clocks
+(:mod:`gostore.usercode.clocks`), its random generators (:mod:`gostore.usercode.chance`), private copies of the user's
+modules (:mod:`gostore.usercode.modules`), and errors for files, sockets and threads.
 
-*Failures.* ``failures`` names what went wrong, with the line of the user's own cell or file.
+*Limits.* :mod:`gostore.usercode.steps` counts loop iterations, calls and caught exceptions, so an infinite loop in a
+callback is stopped at the same step on every machine. :mod:`gostore.usercode.iterators` does the same for iterators
+that a single C function consumes. :mod:`gostore.usercode.bounds` limits memory, and the CPU time spent in C code.
 
-Nothing here knows a cluster. What the store loads inside its nodes (``loader`` and what that imports) does no input or
-output.
+*Errors.* :mod:`gostore.usercode.failures` describes an exception and locates it in the user's own cell or file.
+
+This package knows nothing about clusters. The part that the store loads inside its nodes
+(:mod:`gostore.usercode.loader` and its imports) performs no I/O.
 """

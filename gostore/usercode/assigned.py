@@ -1,7 +1,9 @@
-"""What a program has assigned in the user's own modules: ``settings.TIMEOUT_S = 2``, ``settings.LIMITS.size = 3``.
+"""Find the attributes that a program has assigned in the user's own modules, such as ``settings.TIMEOUT_S = 2``.
 
-A module is loaded anew for each node. Much in it may differ from what the program has and was never changed, such as an
-object that knows when it was made. So what travels is what an assignment in the program's texts names.
+Each node reloads these modules. A reloaded value may differ from the program's even though nobody changed it, for
+example an object that stores its creation time. Comparing values is therefore not enough: this module looks for the
+attributes that are targets of an assignment in the program's source, including nested ones
+(``settings.LIMITS.size = 3``).
 """
 
 from __future__ import annotations
@@ -20,16 +22,21 @@ from gostore.usercode.texts import cells, texts_of_file
 
 
 def assigned_in_module(module: types.ModuleType, assigned: Collection[str]) -> dict[str, Any]:
-    """Path in the module -> value. :data:`NOTHING` for a name that was deleted. ``assigned``: by the program."""
-    found: dict[str, Any] = {}
+    """Return the current values of the module's attributes that the program assigns, keyed by dotted path in the
+    module.
+
+    ``assigned`` holds fully qualified names, as :func:`assigned_by_program` returns them. A deleted name maps to
+    :data:`NOTHING`.
+    """
+    values: dict[str, Any] = {}
     for path in sorted(assigned):
         if path.startswith(f"{module.__name__}."):
             names = path[len(module.__name__) + 1 :].split(".")
             *owners, value = itertools.accumulate(names, _part, initial=module)
-            of_others = any(isinstance(each, types.ModuleType) for each in (*owners[1:], value))
-            if not of_others and (value is not NOTHING or len(names) == 1):
-                found[".".join(names)] = value
-    return found
+            in_other_module = any(isinstance(each, types.ModuleType) for each in (*owners[1:], value))
+            if not in_other_module and (value is not NOTHING or len(names) == 1):
+                values[".".join(names)] = value
+    return values
 
 
 def _part(owner: Any, name: str) -> Any:
@@ -37,17 +44,17 @@ def _part(owner: Any, name: str) -> Any:
 
 
 def assigned_by_program() -> set[str]:
-    """The full names of all attributes that the program's texts assign, from the module on."""
+    """Return the fully qualified names (``module.attribute``) of all attributes that the program's source assigns."""
     notebook = [_stores(text) for text in cells(history=False)]
     main = getattr(sys.modules.get("__main__"), "__file__", None)
     notebook += [_stores(text) for text in itertools.islice(texts_of_file(main), 1)] if main else []
     imports = {name: meaning for _, known in notebook for name, meaning in known.items()}
-    found = {_full(chain, imports) for chains, _ in notebook for chain in chains}
+    full_names = {_full(chain, imports) for chains, _ in notebook for chain in chains}
     for name in [*sys.modules]:
         if is_own(name) and (file := getattr(sys.modules[name], "__file__", None)):
             for chains, known in map(_stores, itertools.islice(texts_of_file(file), 1)):
-                found |= {_full(chain, known) for chain in chains}
-    return found - {""}
+                full_names |= {_full(chain, known) for chain in chains}
+    return full_names - {""}
 
 
 def _full(chain: str, imports: Mapping[str, str]) -> str:
@@ -57,7 +64,7 @@ def _full(chain: str, imports: Mapping[str, str]) -> str:
 
 @functools.lru_cache(maxsize=5000)
 def _stores(text: str) -> tuple[frozenset[str], Mapping[str, str]]:
-    """``a.b.c`` for each attribute that a text assigns, and what the names mean that it imports."""
+    """Return the attribute paths (``a.b.c``) that the source assigns or deletes, and its imports as name -> target."""
     chains: set[str] = set()
     imports: dict[str, str] = {}
     for node in ast.walk(_parsed(text)):
@@ -81,7 +88,7 @@ def _parsed(text: str) -> ast.Module:
 
 
 def _is_plain_path(node: ast.expr) -> bool:
-    """Whether an expression is ``a.b.c``."""
+    """Return whether an expression is a dotted name such as ``a.b.c``."""
     while isinstance(node, ast.Attribute):
         node = node.value
     return isinstance(node, ast.Name)

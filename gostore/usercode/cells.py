@@ -1,4 +1,4 @@
-"""A notebook's cell as Python: magics, ``!commands``, ``name?``, a common indentation and prompts are no errors."""
+"""Translate notebook cells to plain Python, handling magics, ``!commands``, ``name?``, indentation and prompts."""
 
 from __future__ import annotations
 
@@ -10,45 +10,51 @@ from gostore.core.errors import NotSupported
 from gostore.install import how_to_install
 
 _RUN_HERE: Final = ("time", "capture", "prun")
-"""Cell magics after which the notebook has what the cell defines. ``%%timeit`` runs it in a function."""
+"""The cell magics that leave the cell's definitions in the notebook's namespace. ``%%timeit`` does not."""
 
 _ADD_TO: Final = re.compile(r"\s*%%add_to[ \t]+(\w+)[ \t]*(?:\n|\Z)")
-"""Of the package jdc, which several courses use: the functions of the cell become methods of a class."""
+"""Matches jdc's ``%%add_to`` magic, which several courses use to add a cell's functions to a class as methods."""
 
 _PROMPT: Final = re.compile(r"\s*In \[\d+\]: ")
-"""Of IPython, pasted with the code. Python takes ``In [3]: x = 5`` for an annotated assignment to ``In[3]``."""
+"""Matches an IPython prompt pasted with the code. Python would parse ``In [3]: x = 5`` as an annotated assignment."""
 
 _DEFINES: Final = re.compile(r"^(?:(?:async )?def|class)\s+(\w+)|^(\w+)(?:\s*:[^=\n]+)?\s*=(?!=)", re.MULTILINE)
 
 _IPYTHON_ONLY: Final = re.compile(rf"[%!?/,;]|\A(?:\s*\n)*(?:[ \t]|>>>|{_PROMPT.pattern})")
-"""What may be a cell of IPython in a text that is no Python: its signs, an indentation, a prompt."""
+"""Matches signs that invalid Python may be IPython syntax: an escape character, leading indentation or a prompt."""
 
 
 def parse(text: str) -> ast.Module:
-    """Raises ``SyntaxError``, whatever is wrong."""
+    """Parse a cell, allowing top-level ``await``. Every kind of failure is raised as ``SyntaxError``."""
     if _PROMPT.match(text):
         raise SyntaxError("a prompt of IPython", ("<cell>", 1, 1, text.strip().partition("\n")[0]))
     try:
         tree = compile(text, "<cell>", "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-    except (ValueError, RecursionError, MemoryError) as error:  # zero bytes; nested too deeply
+    except (ValueError, RecursionError, MemoryError) as error:  # null bytes, or nesting that is too deep
         raise SyntaxError(str(error) or type(error).__name__) from None
     assert isinstance(tree, ast.Module)
     return tree
 
 
 def defined_at_margin(text: str) -> list[str]:
-    """The functions, classes and variables that a text seems to define, which may be no valid Python."""
+    """Return the names that unindented lines appear to define. The text need not be valid Python."""
     return [name for pair in _DEFINES.findall(text) for name in pair if name]
 
 
 def magic_of(text: str) -> str:
-    """The cell magic that keeps a cell's definitions from the notebook, such as ``%%writefile``; empty without one."""
+    """Return the cell magic that keeps the cell's definitions out of the notebook, such as ``%%writefile``.
+
+    Returns an empty string if there is none.
+    """
     name = text.lstrip().partition("\n")[0].partition(" ")[0].strip()
     return name if name.startswith("%%") and name[2:] not in _RUN_HERE else ""
 
 
 def as_python(text: str) -> str:
-    """A cell as IPython would run it. Lines keep their numbers. Raises :class:`NotSupported` without IPython."""
+    """Translate a cell to the Python code that IPython would run, preserving line numbers.
+
+    Raises :class:`NotSupported` if the cell needs IPython and IPython is not installed.
+    """
     if adds := _ADD_TO.match(text):
         return _with_methods(as_python("\n" * adds[0].count("\n") + text[adds.end() :]), adds[1])
     if magic_of(text):
@@ -69,18 +75,18 @@ def as_python(text: str) -> str:
         raise NotSupported(
             f"this notebook uses magics or prompts, which need IPython; {how_to_install('notebook')}"
         ) from None
-    removed = text[: len(text) - len(text.lstrip())].count("\n")  # lines that IPython removes
+    removed = text[: len(text) - len(text.lstrip())].count("\n")  # IPython strips leading blank lines
     try:
         manager: Any = TransformerManager
         return "\n" * removed + str(manager().transform_cell(text))
-    except Exception:  # what IPython cannot read is a syntax error
+    except Exception:  # the caller's parse then reports a syntax error
         return text
 
 
 def _with_methods(text: str, class_name: str) -> str:
-    """Functions, and the statements that make them methods."""
+    """Return ``text`` followed by assignments that make each of its functions a method of the class ``class_name``."""
     try:
         names = [node.name for node in parse(text).body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
-    except SyntaxError:  # whoever reads the cell reports it
+    except SyntaxError:  # the caller reports the error when it parses the cell
         return text
     return "\n".join([text, *(f"{class_name}.{name} = {name}" for name in names)])

@@ -1,7 +1,8 @@
-"""The random generators that the code of a node finds in ``random``, ``secrets``, ``uuid``, ``os`` and ``numpy``.
+"""Per-node replacements for the randomness in ``random``, ``secrets``, ``uuid``, ``os`` and ``numpy``.
 
-All of them draw from the node's own generator, or take their seed from it, so that a simulation repeats with its seed.
-A real node keeps the machine's entropy for what must not be guessed (``secrets``, ``os.urandom``, ``uuid``).
+Each replacement uses the node's own random generator, or is seeded from it, so a simulation is reproducible from its
+seed. A real node keeps the operating system's entropy for values that must be unpredictable (``secrets``,
+``os.urandom``, ``uuid``).
 """
 
 from __future__ import annotations
@@ -19,13 +20,16 @@ from gostore.usercode.modules import imported
 from gostore.usercode.standins import StandIn, Twin
 
 SEED_BITS: Final = 128
-"""Of a generator that is made without a seed."""
+"""The size, in bits, of the seed that a generator gets from the node when the user creates it without one."""
 
 _FUNCTIONS: Final = [name for name in random.__all__ if name[0].islower()]
 
 
 def exported(function: object) -> tuple[str, str] | None:
-    """(module, name) of a function such as ``random.random``, which is a method and does not know its module."""
+    """Return the (module, name) under which ``random``, ``secrets`` or ``numpy.random`` exports ``function``, or None.
+
+    A function such as ``random.random`` is a bound method, so it does not record its module.
+    """
     for module in ("random", "secrets", "numpy.random"):
         for name, value in vars(sys.modules[module]).items() if module in sys.modules else ():
             if value is function and name[0] != "_":
@@ -34,14 +38,15 @@ def exported(function: object) -> tuple[str, str] | None:
 
 
 def is_generator(value: object) -> bool:
-    """Whether it is a random generator of Python's or NumPy's."""
+    """Return whether ``value`` is a random number generator from the standard library or from NumPy."""
     return isinstance(value, random.Random) or type(value).__module__.startswith("numpy.random")
 
 
 def random_module(rng: Any, loading: Callable[[], object], entropy: Any) -> ModuleType:
-    """``random`` for a node, whose functions draw from ``rng``. ``entropy``: for ``SystemRandom``; None: the machine's.
+    """Return a node's replacement for the ``random`` module, whose functions use ``rng``.
 
-    A module that calls ``random.seed`` while it is ``loading`` would give all nodes the same numbers: it is ignored.
+    ``entropy`` is the generator behind ``SystemRandom``; None selects the operating system's. ``random.seed`` is
+    ignored while ``loading()`` is true, because a module that seeds on import would give all nodes the same numbers.
     """
     own = {name: getattr(rng, name) for name in _FUNCTIONS if hasattr(rng, name)}
     own["seed"] = lambda *args, **options: None if loading() else rng.seed(*args, **options)
@@ -72,7 +77,10 @@ def _system_random(rng: Any) -> type:
 
 
 class Entropy(random.SystemRandom):
-    """The machine's entropy. ``through``: calls the function that gets some, and notes what it returned."""
+    """A generator of operating system entropy whose results can be recorded for replay.
+
+    ``through`` receives a function that reads random bytes, calls it, and records the result.
+    """
 
     def __init__(self, through: Callable[[Callable[[], bytes]], bytes]) -> None:
         self._through = through
@@ -90,7 +98,7 @@ class Entropy(random.SystemRandom):
 
 
 def os_module(rng: Any) -> ModuleType:
-    """``os`` with the node's entropy."""
+    """Return a node's replacement for the ``os`` module, whose ``urandom`` and ``getrandom`` use ``rng``."""
 
     def urandom(size: int, *_: int) -> bytes:
         return rng.getrandbits(8 * size).to_bytes(size, "big") if size else b""
@@ -99,14 +107,17 @@ def os_module(rng: Any) -> ModuleType:
 
 
 def loaded_anew(name: str, builtins: dict[str, Any]) -> ModuleType:
-    """A module of Python that finds the node's surroundings itself: ``secrets`` or ``uuid``."""
+    """Execute a fresh copy of the module ``secrets`` or ``uuid`` with ``builtins``, so that it uses the node's
+    randomness.
+    """
     original = imported(name)
     module = ModuleType(name, original.__doc__)
     scope = vars(module)
     scope["__builtins__"] = builtins
     exec(_code_of(original), scope)
     if original is uuid:
-        # Its identifiers are those of all others; the address of the machine would be another on each.
+        # Share the UUID classes with all other code. Use a random MAC address, as the real one differs between
+        # machines.
         address = int.from_bytes(scope["os"].urandom(6), "big") | 1 << 40
         scope.update(UUID=uuid.UUID, SafeUUID=uuid.SafeUUID, getnode=lambda: address, _generate_time_safe=None)
     return module
@@ -120,11 +131,11 @@ def _code_of(module: ModuleType) -> CodeType:
 
 
 _SEEDED: Final = ("SeedSequence", "MT19937", "PCG64", "PCG64DXSM", "Philox", "SFC64")
-"""Classes of ``numpy.random`` that take a seed from the system unless they are given one."""
+"""The classes of ``numpy.random`` that seed themselves from the operating system unless they are given a seed."""
 
 
 class NumpyRandom(StandIn):
-    """``numpy.random`` for a node. The functions without a generator share one, as in NumPy."""
+    """A node's replacement for ``numpy.random``. Its module-level functions share one generator, as in NumPy."""
 
     def __init__(self, rng: Any, loading: Callable[[], object]) -> None:
         super().__init__(imported("numpy.random"))
@@ -133,19 +144,19 @@ class NumpyRandom(StandIn):
     def __getattr__(self, name: str) -> Any:
         own = vars(self)
         if name == "_shared":
-            found = self.RandomState()
+            attribute = self.RandomState()
         elif name == "RandomState":
-            found = _random_state(own["_original"], own["_rng"])
+            attribute = _random_state(own["_original"], own["_rng"])
         elif name in _SEEDED:
-            found = _seeded(getattr(own["_original"], name), own["_rng"])
+            attribute = _seeded(getattr(own["_original"], name), own["_rng"])
         elif name in ("ranf", "sample"):
-            found = self._shared.random_sample
+            attribute = self._shared.random_sample
         elif name[:1] != "_" and name[:1].islower() and hasattr(own["_original"].RandomState, name):
-            found = getattr(self._shared, name)
+            attribute = getattr(self._shared, name)
         else:
             return super().__getattr__(name)
-        own[name] = found
-        return found
+        own[name] = attribute
+        return attribute
 
     def default_rng(self, seed: Any = None) -> Any:
         own = vars(self)
@@ -159,7 +170,7 @@ class NumpyRandom(StandIn):
 def _random_state(module: Any, rng: Any) -> type:
     class RandomState(module.RandomState, metaclass=Twin, of=module.RandomState):  # type: ignore[misc]
         def __init__(self, seed: Any = None) -> None:
-            # NumPy takes a seed from the system also when it is given one.
+            # NumPy reads system entropy even when it is given a seed, so pass it a ready-made bit generator.
             generator = seed if hasattr(seed, "capsule") else module.MT19937(0)
             super().__init__(generator)
             if generator is not seed:
@@ -172,13 +183,13 @@ def _random_state(module: Any, rng: Any) -> type:
 
 
 def _seeded(original: Any, rng: Any) -> type:
-    """The class, whose seed comes from the node unless it is given one."""
+    """Return a proxy for the class ``original`` that takes its seed from ``rng`` unless the caller passes one."""
 
     def completed(args: tuple[Any, ...], options: dict[str, Any]) -> tuple[Any, ...]:
-        given = args[:1] or tuple(options.pop(name) for name in ("seed", "entropy") if name in options)
-        return (rng.getrandbits(SEED_BITS) if not given or given[0] is None else given[0], *args[1:])
+        seeds = args[:1] or tuple(options.pop(name) for name in ("seed", "entropy") if name in options)
+        return (rng.getrandbits(SEED_BITS) if not seeds or seeds[0] is None else seeds[0], *args[1:])
 
-    class Seeded(original, metaclass=Twin, of=original):  # type: ignore[misc]  # a base that only the run knows
+    class Seeded(original, metaclass=Twin, of=original):  # type: ignore[misc]  # the base is dynamic
         def __new__(cls, *args: Any, **options: Any) -> Any:
             if cls is Seeded:
                 return original(*completed(args, options), **options)
@@ -191,5 +202,5 @@ def _seeded(original: Any, rng: Any) -> type:
 
 
 def numpy_module(rng: Any, loading: Callable[[], object]) -> ModuleType:
-    """``numpy`` for a node."""
+    """Return a node's replacement for ``numpy``, in which only ``numpy.random`` differs."""
     return StandIn(imported("numpy"), random=NumpyRandom(rng, loading))

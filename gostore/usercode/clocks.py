@@ -1,7 +1,7 @@
-"""The clocks that the code of a node finds in ``time`` and ``datetime``.
+"""Per-node replacements for the clocks in ``time`` and ``datetime``.
 
-In a simulation, and in the grader's process, time is virtual: it passes between callbacks and repeats with the seed. A
-real node has its process for itself, so the machine's clocks are its own.
+In a simulation, and in the grader's process, time is virtual: it advances between callbacks and is reproducible from
+the seed. A real node has a process to itself, so it uses the machine's clocks.
 """
 
 from __future__ import annotations
@@ -17,44 +17,47 @@ from typing import Any, Final
 from gostore.usercode.standins import StandIn, Twin
 
 EPOCH_S: Final = 1_767_225_600.0
-"""Unix time at virtual time 0: 2026-01-01T00:00:00Z. Any constant does; a recent one makes dates look plausible."""
+"""The Unix time at virtual time 0, 2026-01-01T00:00:00Z. Any constant works; a recent one gives plausible dates."""
 
 VIRTUAL: Final = "__virtual__"
-"""A name that code finds among its builtins where its clocks are not the machine's."""
+"""A name that is present in the builtins of user code only if that code runs on virtual time."""
 
 _PYTHONS: Final = {name: vars(_time)[name] for name in ("asctime", "ctime", "gmtime", "localtime", "strftime")}
-"""As they are now: the functions below may take their places."""
+"""The original functions of ``time``, saved at import because the functions below may be patched in over them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """The clocks of a node, in seconds since its cluster's start."""
+    """The wall clock and monotonic clock of a node, in seconds since its cluster started."""
 
     wall_s: Callable[[], float]
-    """The wall clock, with its faults: what ``me.now()`` returns."""
+    """Reads the wall clock, including injected clock faults. ``me.now()`` returns this value."""
     steady_s: Callable[[], float] | None = None
-    """What no fault changes, for ``time.monotonic()``; None: the machine's own clocks are the node's."""
+    """Reads the monotonic clock, which faults do not affect. None means that the node uses the machine's clocks."""
     begun_s: float = EPOCH_S
-    """Unix time at the cluster's start."""
+    """The Unix time at which the cluster started."""
     through: Callable[[Callable[[], Any]], Any] | None = None
-    """Where the machine's own clocks are the node's: calls the function that reads one, and notes what it returned."""
+    """A recording hook for a node that uses the machine's clocks: it calls a clock function and records the result."""
 
     def __call__(self) -> float:
         return self.wall_s()
 
     @classmethod
     def of(cls, clock: Callable[[], float]) -> Clock:
-        """A function stands for a node's only clock, a virtual one."""
+        """Convert ``clock`` to a :class:`Clock`. A plain function becomes both the virtual wall and monotonic clock."""
         return clock if isinstance(clock, Clock) else cls(clock, clock)
 
 
 def time_module(clock: Clock, sleep: Callable[[float], None]) -> ModuleType:
-    """``time`` for a node."""
+    """Return a node's replacement for the ``time`` module, which reads ``clock`` and uses the given ``sleep``."""
     return StandIn(_time, sleep=sleep, **functions_of(clock))
 
 
 def functions_of(clock: Clock) -> dict[str, Callable[..., Any]]:
-    """The functions of ``time`` that read this clock instead of the machine's; none if it is that one."""
+    """Return replacements for the functions of ``time`` that read ``clock``, by name.
+
+    The result is empty if the node uses the machine's clocks and does not record them.
+    """
     wall_s, steady_s, begun_s = clock.wall_s, clock.steady_s, clock.begun_s
     if steady_s is None:
         return {} if clock.through is None else _noted_functions(clock.through)
@@ -74,22 +77,22 @@ def functions_of(clock: Clock) -> dict[str, Callable[..., Any]]:
     def clock_gettime_ns(clock: int) -> int:
         return now_ns() if clock == _time.CLOCK_REALTIME else steady_ns()
 
-    found: dict[str, Callable[..., Any]] = {
+    functions: dict[str, Callable[..., Any]] = {
         "time": now_s, "time_ns": now_ns, **_of_present(now_s),
         "clock_gettime": clock_gettime, "clock_gettime_ns": clock_gettime_ns,
     }  # fmt: skip
     for name in _STEADY:
-        found[name], found[f"{name}_ns"] = steady_s, steady_ns
-    return found
+        functions[name], functions[f"{name}_ns"] = steady_s, steady_ns
+    return functions
 
 
 _STEADY: Final = ("monotonic", "perf_counter", "process_time", "thread_time")
 
 
 def _noted_functions(through: Callable[[Callable[[], Any]], Any]) -> dict[str, Callable[..., Any]]:
-    """The machine's own functions, whose answers are noted."""
+    """Return the machine's clock functions, wrapped so that ``through`` records each result."""
     names = [each for name in ("time", *_STEADY) for each in (name, f"{name}_ns")]
-    found: dict[str, Callable[..., Any]] = {
+    functions: dict[str, Callable[..., Any]] = {
         name: partial(through, vars(_time)[name]) for name in names if name in vars(_time)
     }
 
@@ -97,11 +100,11 @@ def _noted_functions(through: Callable[[Callable[[], Any]], Any]) -> dict[str, C
         return lambda clock: through(partial(function, clock))
 
     names = [name for name in ("clock_gettime", "clock_gettime_ns") if name in vars(_time)]
-    return found | {name: noted(vars(_time)[name]) for name in names} | _of_present(found["time"])
+    return functions | {name: noted(vars(_time)[name]) for name in names} | _of_present(functions["time"])
 
 
 def _of_present(now_s: Callable[[], float]) -> dict[str, Callable[..., Any]]:
-    """The functions that show the present time unless they are given one."""
+    """Return replacements for the functions of ``time`` that default to the current time, such as ``gmtime``."""
 
     def of_present(name: str) -> Callable[..., Any]:
         function = _PYTHONS[name]
@@ -120,7 +123,9 @@ def _of_present(now_s: Callable[[], float]) -> dict[str, Callable[..., Any]]:
 
 
 def datetime_module(clock: Clock) -> ModuleType:
-    """``datetime`` for a node."""
+    """Return a node's replacement for the ``datetime`` module, in which ``now``, ``today`` and ``utcnow`` read
+    ``clock``.
+    """
     through = clock.through
     if clock.steady_s is None and through is None:
         return _datetime
@@ -139,7 +144,7 @@ def datetime_module(clock: Clock) -> ModuleType:
             return cls.fromtimestamp(now_s())
 
     class Datetime(_datetime.datetime, metaclass=Twin, of=_datetime.datetime):
-        # Its objects are those of Python's own class, so they can be pickled and compared anywhere.
+        # Instances belong to the standard class, so they can be pickled and compared anywhere.
         def __new__(cls, *args: Any, **options: Any) -> Any:
             if cls is Datetime:
                 return _datetime.datetime(*args, **options)  # noqa: DTZ001

@@ -1,8 +1,8 @@
-"""Gathers what a live class, function or value needs to stand alone, as source text.
+"""Generate self-contained source code for a live class, function or value by collecting its dependencies.
 
-Before the text that a class was made from comes what it uses from around it: imports, helper functions and classes (and
-what those use), constants. What cannot travel (an open file, a thread) is an error that names it, here, and not a
-``NameError`` in a node.
+The dependencies precede the class's own source: imports, constants, and helper functions and classes with their own
+dependencies. A value that cannot be serialized, such as an open file or a thread, raises an error that names it during
+collection, instead of a ``NameError`` on a node.
 """
 
 from __future__ import annotations
@@ -38,10 +38,10 @@ from gostore.usercode.plain import NOTHING, is_plain, written
 from gostore.usercode.texts import Definition, assigned_in, definition_of, how_to_reload, why_missing
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
-"""Collections, and what adds to them."""
+"""Maps each mutable collection type to the name of the method that adds items to it in bulk."""
 
 TYPE_ALIAS: Final[Any] = getattr(typing, "TypeAliasType", None)
-"""What ``type Term = int`` makes, since Python 3.12."""
+"""The type of the object that ``type Term = int`` creates, or None before Python 3.12."""
 
 _CALLS: Final[dict[type, Callable[[Any], tuple[str, list[Any]]]]] = {
     staticmethod: lambda value: ("staticmethod", [value.__func__]),
@@ -60,16 +60,16 @@ _CALLS: Final[dict[type, Callable[[Any], tuple[str, list[Any]]]]] = {
     NewType: lambda value: ("__import__('typing').NewType", [value.__name__, value.__supertype__]),
     types.MappingProxyType: lambda value: ("__import__('types').MappingProxyType", [dict(value)]),
 }
-"""What makes a value that cannot be pickled, and from which others."""
+"""Maps types that cannot be pickled to a function that returns a constructor (as source code) and its arguments."""
 
 _FILL_SLOTS: Final = "(lambda slots: any([object.__setattr__(made, *pair) for pair in slots.items()]))"
-"""What gives an object its attributes where ``vars`` cannot."""
+"""The source of a function that sets the attributes of an object with ``__slots__``, where ``vars`` does not work."""
 
 _SHARING: Final = (
     "{0}, __made__ = type({0})({0}.__code__, {0}.__globals__, {0}.__name__, {0}.__defaults__, ({1},)), {0}\n"
     "{0}.__kwdefaults__ = __made__.__kwdefaults__"
 )
-"""Lets a function have the variables of others, which one call has made."""
+"""A source template that rebuilds a function so that it shares closure cells with functions from the same call."""
 
 _NESTED: Final = "if True:\n"
 
@@ -77,31 +77,30 @@ _FUTURE: Final = "from __future__ import annotations"
 
 
 class Stays(Exception):
-    """A value cannot travel."""
+    """A value cannot be serialized as source code, so it cannot be sent to a node."""
 
 
 def source_of_value(value: Any, name: str) -> tuple[str, Iterable[str]]:
-    """An expression that makes a value of the program in any module, and the modules that it imports.
+    """Return an expression that recreates ``value`` in any module, and the modules that the expression imports.
 
-    Raises :class:`PolicyError` if it cannot travel.
+    Raises :class:`PolicyError` if the value cannot be serialized.
     """
     collector = Collector(name)
     user = value if isinstance(value, type | types.FunctionType) else type(value)
     try:
-        made = collector.expression(value, user, name)
+        expression = collector.expression(value, user, name)
     except Stays:
-        raise PolicyError(_stays(name, value)) from None
-    return f"{reference_to(made_again)}({collector.text()!r}, {made!r}, __builtins__)", collector.modules
-
-
-def reference_to(function: Callable[..., Any]) -> str:
-    """Return an expression that imports a function of GoStore, and that also works on nodes of the last release."""
-    module, name = released_name(function.__module__, function.__name__)
-    return f"__import__({module!r}, fromlist=['']).{name}"
+        raise PolicyError(_unserializable(name, value)) from None
+    maker = f"__import__({made_again.__module__!r}, fromlist=['']).{made_again.__name__}"
+    return f"{maker}({collector.text()!r}, {expression!r}, __builtins__)", collector.modules
 
 
 class Collector:
-    """``imports`` and ``definitions``, the latter before their users. ``modules``: all that these import."""
+    """Collects the source code of classes, functions and values together with their transitive dependencies.
+
+    ``imports`` holds the import statements, and ``definitions`` the other statements, each before its first use.
+    ``modules`` names all modules that these statements import.
+    """
 
     def __init__(self, user: str) -> None:
         self._user = user
@@ -110,75 +109,77 @@ class Collector:
         self.modules: dict[str, None] = {}
         self.definitions: list[str] = []
         self._open: list[Any] = []
-        """Classes and functions that are being defined: what they use is gathered before their text."""
+        """The stack of classes and functions being defined. Their dependencies are emitted before their own source."""
         self._awaits = False
-        """Whether an expression needs one of these."""
+        """Whether the current expression refers to a class or function that is still being defined."""
         self.places = Places()
         self._later: list[str] = []
-        """What follows them for this reason."""
+        """The statements that are deferred until the classes and functions that they refer to have been defined."""
         self._making: dict[int, str] = {}
-        """By identity, the values that are being made."""
+        """Maps the ``id`` of each value that is being serialized to its name."""
         self._cells: dict[int, str] = {}
-        """By identity, where the variables stand that functions close over."""
+        """Maps the ``id`` of each closure cell to an expression that refers to it in the generated source."""
         self._late: set[str] = set()
-        """Names that have no value before."""
+        """The names that stay unbound until the current definitions are complete."""
         self._uses: dict[str, frozenset[str]] = {}
-        """The names that each definition uses."""
+        """Maps each definition to the global names that it uses."""
         self._runs: set[str] = set()
-        """Those that definitions use while they are made."""
+        """The names that are evaluated while a definition executes, for example as decorators."""
         self._given: dict[str, str] = {}
-        """What gives a plain value to a name, or to an attribute of it."""
+        """Maps a name or attribute path to the statement that assigns its literal value."""
 
     def text(self) -> str:
-        """All of it."""
+        """Return the generated source: the imports, followed by the definitions."""
         return "".join(f"{part}\n" for part in (_FUTURE, *sorted(self.imports), *self.definitions))
 
     def define(self, thing: Any, name: str = "", *, is_bare: bool = False) -> tuple[int, int]:
-        """Add a class or function after all that it uses.
+        """Emit the definition of a class or function, preceded by its dependencies.
 
-        ``name``: what it is called around its user. ``is_bare``: without the decorators in its text.
+        ``name`` is the name by which dependent code refers to it. ``is_bare`` omits its decorators.
 
-        Returns the line of the user's cell or file where it begins, and how many definitions begin with its own.
+        Returns the line of the user's cell or file where the definition begins, and the number of trailing entries in
+        ``definitions`` that belong to it, starting with the definition itself.
         """
         self._seen.setdefault(name or thing.__name__, thing)
-        found = definition_of(thing)
-        if found is None:
+        definition = definition_of(thing)
+        if definition is None:
             return self._define_by_call(thing, name or thing.__name__)
-        scope, closed = scope_of(thing, found.variables), closed_over(thing)
+        scope, closed = scope_of(thing, definition.variables), closed_over(thing)
         self._open.append(thing)
-        found = self._filled(thing, found, scope)
+        definition = self._filled(thing, definition, scope)
         if isinstance(thing, type):
-            self._add_bases(thing, found.node, scope)
-        set_inside = {name for part in ast.walk(found.node) if isinstance(part, ast.Global) for name in part.names}
-        self._uses[name or thing.__name__] = used = _used_by(found)
-        if any(isinstance(part, ast.ImportFrom) and part.level for part in ast.walk(found.node)):
+            self._add_bases(thing, definition.node, scope)
+        set_inside = {name for part in ast.walk(definition.node) if isinstance(part, ast.Global) for name in part.names}
+        self._uses[name or thing.__name__] = used = _used_by(definition)
+        if any(isinstance(part, ast.ImportFrom) and part.level for part in ast.walk(definition.node)):
             used |= {"__package__"}
-        self._runs |= used & used_at_once(found.node) - {
-            base.__name__ for base in getattr(thing, "__bases__", ()) if _is_idle(base)
+        self._runs |= used & used_at_once(definition.node) - {
+            base.__name__ for base in getattr(thing, "__bases__", ()) if _has_no_hooks(base)
         }
         for each in sorted(used - {thing.__name__} - closed.keys()):
             if each in scope and each not in OF_EVERY_MODULE:
                 self._add(each, scope[each], thing)
             elif each[:2] != "__" and not hasattr(builtins, each) and each not in {*self._seen, *set_inside}:
-                raise PolicyError(f"{thing.__name__} uses {each!r}, {_gone(each, found)}")
-        found = self._without_late(thing, found, scope)
-        text, first = self._text(thing, name, found, is_bare=is_bare), found.first
+                raise PolicyError(f"{thing.__name__} uses {each!r}, {_why_undefined(each, definition)}")
+        definition = self._without_late(thing, definition, scope)
+        text, first = self._text(thing, name, definition, is_bare=is_bare), definition.first
         if text.startswith(_NESTED):
             first -= 1
         before = len(self.definitions)
         self.definitions.append(text)
         self._open.pop()
         self._define_later()
-        if not closed and not isinstance(found.node, ast.Lambda):
-            for key, value in assigned_in(found, thing).items():
+        if not closed and not isinstance(definition.node, ast.Lambda):
+            for key, value in assigned_in(definition, thing).items():
                 self._assign(thing, f"{name or thing.__name__}.{key}", value)
         if not self._open:
             self.definitions += self._given_again()
         return first, len(self.definitions) - before
 
     def _given_again(self) -> list[str]:
-        """Gives the program's values again where code may have changed them that has just run to make the definitions,
-        as it did in the program: a decorator that counts.
+        """Return statements that restore literal values which executing the definitions may have changed.
+
+        For example, a decorator that counts its calls has already run in the program, and runs again on the node.
         """
         reached: set[str] = set()
         waiting = [*self._runs]
@@ -187,10 +188,10 @@ class Collector:
             if name not in reached:
                 reached.add(name)
                 waiting += self._uses.get(name, ())
-        return [statement for place, statement in self._given.items() if place.partition(".")[0] in reached]
+        return [statement for path, statement in self._given.items() if path.partition(".")[0] in reached]
 
     def _define_by_call(self, cls: Any, name: str) -> tuple[int, int]:
-        """Add a class that has no text: ``Late = type("Late", (Exception,), {})``."""
+        """Emit a class that has no ``class`` statement as a call: ``Late = type("Late", (Exception,), {})``."""
         functions = functions_of(cls)
         if (
             not isinstance(cls, type)
@@ -205,63 +206,67 @@ class Collector:
         self._define(f"{name} = {kind}({cls.__name__!r}, {bases}, {attributes})")
         return 0, 1
 
-    def _text(self, thing: Any, name: str, found: Definition, *, is_bare: bool) -> str:
-        text = "".join(found.lines).rstrip("\n")
-        is_lambda = isinstance(found.node, ast.Lambda)
+    def _text(self, thing: Any, name: str, definition: Definition, *, is_bare: bool) -> str:
+        text = "".join(definition.lines).rstrip("\n")
+        is_lambda = isinstance(definition.node, ast.Lambda)
         if closed := closed_over(thing):
-            return self._closure(thing, name, ast.unparse(found.node) if is_lambda else text, closed)
+            return self._closure(thing, name, ast.unparse(definition.node) if is_lambda else text, closed)
         if is_lambda:
-            return f"{name} = {ast.unparse(found.node)}"
-        if is_bare or name not in ("", thing.__name__):  # something else has its name
-            return ast.unparse(_renamed(found.node, name, is_bare=is_bare))
-        # Inside a function or an `if`; texts of several lines must stay as they are.
+            return f"{name} = {ast.unparse(definition.node)}"
+        if is_bare or name not in ("", thing.__name__):  # its own name is bound to something else
+            return ast.unparse(_renamed(definition.node, name, is_bare=is_bare))
+        # The definition is indented, in a function or an `if`. Dedenting it would alter multi-line strings.
         return f"{_NESTED}{text}" if text[:1].isspace() else text
 
-    def _filled(self, thing: Any, found: Definition, scope: Mapping[str, Any]) -> Definition:
-        """The definition with the values of variables that have ended with the function around it."""
+    def _filled(self, thing: Any, definition: Definition, scope: Mapping[str, Any]) -> Definition:
+        """Return the definition with values substituted for expressions that use the locals of a finished function."""
         gone = {
             name
-            for name in _used_by(found) - scope.keys()
-            if name in found.variables or not (hasattr(builtins, name) or name[:2] == "__")
+            for name in _used_by(definition) - scope.keys()
+            if name in definition.variables or not (hasattr(builtins, name) or name[:2] == "__")
         }
-        if isinstance(found.node, ast.Lambda):  # `[lambda x, i=i: x + i for i in range(3)]`
-            gone |= {name for default in found.node.args.defaults for name in names_read(default)}
-        made: dict[ast.expr, str] = {}
-        for expression, value in results_in(thing, found.node) if gone else ():
+        if isinstance(definition.node, ast.Lambda):  # `[lambda x, i=i: x + i for i in range(3)]`
+            gone |= {name for default in definition.node.args.defaults for name in names_read(default)}
+        replacements: dict[ast.expr, str] = {}
+        for expression, value in results_in(thing, definition.node) if gone else ():
             if not gone.isdisjoint(names_read(expression)):
                 try:
-                    made[expression] = self.expression(value, thing, f"{thing.__name__}_{len(made)}".strip("<>"))
+                    replacements[expression] = self.expression(
+                        value, thing, f"{thing.__name__}_{len(replacements)}".strip("<>")
+                    )
                 except Stays:
-                    raise PolicyError(f"{thing.__name__} uses {_stays(ast.unparse(expression), value)}") from None
-        for part in ast.walk(found.node) if gone else ():
+                    raise PolicyError(
+                        f"{thing.__name__} uses {_unserializable(ast.unparse(expression), value)}"
+                    ) from None
+        for part in ast.walk(definition.node) if gone else ():
             for decorator in getattr(part, "decorator_list", ()):
-                if not gone.isdisjoint(names_read(decorator)):  # what it has made is assigned
-                    made[decorator] = "lambda it: it"
-        return filled(found, made) if made else found
+                if not gone.isdisjoint(names_read(decorator)):  # the decorator's result is assigned separately
+                    replacements[decorator] = "lambda it: it"
+        return filled(definition, replacements) if replacements else definition
 
-    def _without_late(self, thing: Any, found: Definition, scope: Mapping[str, Any]) -> Definition:
-        """The definition without decorators of an object that holds what they were given: ``@app.route("put")``."""
-        late = self._late & _used_by(found) & used_at_once(found.node)
-        made: dict[ast.expr, str] = {}
-        inside = found.node.body if isinstance(found.node, ast.ClassDef) else []
-        for part in (found.node, *inside) if late else ():
+    def _without_late(self, thing: Any, definition: Definition, scope: Mapping[str, Any]) -> Definition:
+        """Return the definition without decorators that register it in an object, such as ``@app.route("put")``."""
+        late = self._late & _used_by(definition) & used_at_once(definition.node)
+        replacements: dict[ast.expr, str] = {}
+        inside = definition.node.body if isinstance(definition.node, ast.ClassDef) else []
+        for part in (definition.node, *inside) if late else ():
             name = getattr(part, "name", "")
-            live = scope.get(name, thing) if part is found.node else vars(thing).get(name)
+            live = scope.get(name, thing) if part is definition.node else vars(thing).get(name)
             is_bare = isinstance(live, type) or getattr(getattr(live, "__code__", None), "co_name", "") == name
             for decorator in getattr(part, "decorator_list", ()) if is_bare else ():
                 if not late.isdisjoint(names_read(decorator)):
-                    made[decorator] = "lambda it: it"
-        found = filled(found, made) if made else found
-        for name in sorted(late & used_at_once(found.node)):
+                    replacements[decorator] = "lambda it: it"
+        definition = filled(definition, replacements) if replacements else definition
+        for name in sorted(late & used_at_once(definition.node)):
             raise PolicyError(f"{thing.__name__} is made with {name!r}, which holds it; use a dictionary or list there")
-        return found
+        return definition
 
     def _add_bases(self, cls: type, node: Any, scope: dict[str, Any]) -> None:
-        """Let the names of its bases mean what they meant when the class was made."""
+        """Bind the names of the base classes to the classes that they referred to when ``cls`` was created."""
         for base, text in zip(cls.__bases__, node.bases, strict=False):
             if isinstance(text, ast.Call):  # `class Pair(namedtuple("Pair", "a b"))`
                 continue
-            if base.__name__ == cls.__name__:  # `class Ring(Ring)`: the name means the older class until then
+            if base.__name__ == cls.__name__:  # `class Ring(Ring)`: the base is the older class of that name
                 self.define(base)
             elif isinstance(text, ast.Name) and text.id == base.__name__ and scope.get(text.id) is not base:
                 if any(text.id in function.__code__.co_names for function in functions_of(cls)):
@@ -269,30 +274,30 @@ class Collector:
                 scope[text.id] = base
 
     def _closure(self, function: Any, name: str, text: str, closed: Mapping[str, Any]) -> str:
-        """A function with its own variables around it, as the function that made it has left them."""
+        """Return source code that recreates a closure with the current values of its free variables."""
         own = dict(zip(function.__code__.co_freevars, function.__closure__, strict=True))
         cells = {key: f"{name}.__closure__[{number}]" for number, key in enumerate(own)}
         variables: list[str] = []
         for key, value in closed.items():
             awaited, self._awaits = self._awaits, False
-            made = self._making.get(id(value)) or self._made(key, value, function)
-            if self._awaits or id(value) in self._making:  # functions that call each other
-                self._later.append(f"{cells[key]}.cell_contents = {made}")
-                made = "None"
+            expression = self._making.get(id(value)) or self._made(key, value, function)
+            if self._awaits or id(value) in self._making:  # mutually recursive functions
+                self._later.append(f"{cells[key]}.cell_contents = {expression}")
+                expression = "None"
             self._awaits = awaited
-            variables.append(f"{key}={made}")
+            variables.append(f"{key}={expression}")
         space = text[: len(text) - len(text.lstrip())]
         result = f"{text}\n{space}return {function.__code__.co_name}" if space else f"    return {text}"
         result = f"def {name}({', '.join(variables)}):\n{result}\n{name} = {name}()"
-        shared = [self._cells.setdefault(id(own[key]), place) for key, place in cells.items()]
+        shared = [self._cells.setdefault(id(own[key]), cell_path) for key, cell_path in cells.items()]
         if shared != [*cells.values()]:
             result += "\n" + _SHARING.format(name, ", ".join(shared))
-            itself = (place for key, place in cells.items() if key not in closed)
-            result += "".join(f"\n{place}.cell_contents = {name}" for place in itself)
+            itself = (cell_path for key, cell_path in cells.items() if key not in closed)
+            result += "".join(f"\n{cell_path}.cell_contents = {name}" for cell_path in itself)
         return result
 
     def _assign(self, thing: Any, path: str, value: Any) -> None:
-        """``path``: of the attribute that the program has given a class or function, or has deleted."""
+        """Emit a statement that repeats the program's assignment or deletion of the attribute ``path`` of ``thing``."""
         owner, _, name = mangled(path).rpartition(".")
         if value is NOTHING:
             self.definitions.append(f"{name!r} in vars({owner}) and delattr({owner}, {name!r})")
@@ -305,11 +310,11 @@ class Collector:
                 self._given[path] = statement
         except Stays:
             if name in {each for function in functions_of(thing) for each in function.__code__.co_names}:
-                raise PolicyError(_stays(path, value)) from None
+                raise PolicyError(_unserializable(path, value)) from None
         self._awaits = awaited
 
     def _add(self, name: str, value: Any, user: Any) -> None:
-        """Gather what ``user``, a class or function, finds around it by this name."""
+        """Emit the import or definition of ``name``, a dependency of the class or function ``user``."""
         if name in self._seen:
             if self._seen[name] is value:
                 return
@@ -329,7 +334,7 @@ class Collector:
                 self._add(original, value, user)
                 self.definitions.append(f"{name} = {original}")
             for kind, each in getattr(value, "registry", {}).items() if hasattr(value, "dispatch") else ():
-                if each is not defined:  # by `functools.singledispatch`
+                if each is not defined:  # registered with `functools.singledispatch`
                     types_and_function = (self.expression(part, user, name) for part in (kind, each))
                     self.definitions.append(f"{name}.register({', '.join(types_and_function)})")
         elif (home := _home_of(value)) is not None:
@@ -340,18 +345,18 @@ class Collector:
 
     def _add_value(self, name: str, value: Any, user: Any) -> None:
         is_filled = type(value) in FILLED and not is_plain(value) and self.places.find(value) is None
-        if is_filled:  # what it holds may need it, to register there
+        if is_filled:  # bind it first: its items may register themselves in it
             self.definitions.append(f"{name} = {type(value).__name__}()")
         else:
             self._late.add(name)
         awaited, self._awaits = self._awaits, False
         self._making[id(value)] = name
-        made = self._made(name, value, user)
+        expression = self._made(name, value, user)
         del self._making[id(value)]
-        filled = f"{name}.clear(); {name}.{FILLED[type(value)]}({made})" if type(value) in FILLED else ""
-        self._define(filled if is_filled else f"{name} = {made}")
+        filled = f"{name}.clear(); {name}.{FILLED[type(value)]}({expression})" if type(value) in FILLED else ""
+        self._define(filled if is_filled else f"{name} = {expression}")
         if is_plain(value) and self.places.find(value) is None:
-            self._given[name] = filled or f"{name} = {made}"
+            self._given[name] = filled or f"{name} = {expression}"
         if not self._awaits or not self._open:
             self._late.discard(name)
         self._define_later()
@@ -367,22 +372,28 @@ class Collector:
         (self._later if self._awaits and self._open else self.definitions).append(statement)
 
     def _made(self, name: str, value: Any, user: Any) -> str:
-        """An expression for what ``user`` finds by this name. Raises :class:`PolicyError` if it cannot travel."""
+        """Return an expression for ``value``, which ``user`` refers to as ``name``.
+
+        Raises :class:`PolicyError` if the value cannot be serialized.
+        """
         try:
-            made = self.expression(value, user, name)
+            expression = self.expression(value, user, name)
         except Stays:
-            raise PolicyError(f"{user.__name__} uses {_stays(repr(name), value)}") from None
+            raise PolicyError(f"{user.__name__} uses {_unserializable(repr(name), value)}") from None
         scope = scope_of(user)
         moment = moment_of(name, user, scope)
         if moment is None:
-            return made
+            return expression
         for part in ast.walk(moment[0]):
             if isinstance(part, ast.Name) and part.id in scope:
                 self._add(part.id, scope[part.id], user)
-        return f"{ast.unparse(moment[0])} if {VIRTUAL!r} in __builtins__ else {made}"
+        return f"{ast.unparse(moment[0])} if {VIRTUAL!r} in __builtins__ else {expression}"
 
     def expression(self, value: Any, user: Any, name: str) -> str:
-        """What makes a value on a node. ``name``: for a function without one. Raises :class:`Stays`."""
+        """Return an expression that recreates ``value`` on a node, or raise :class:`Stays` if there is none.
+
+        ``name`` is used if the value is an anonymous function.
+        """
         for part in self.places.repeated_in(value):
             own = f"__part{len(self.definitions) + len(self._later)}__"
             self._define(f"{own} = {self._expression(part, user, name)}")
@@ -394,9 +405,9 @@ class Collector:
             return ", ".join(self._expression(value, user, name) for value in values)
 
         kind = type(value)
-        if (place := self.places.find(value)) is not None:
-            self._awaits |= place.is_late
-            return place.text
+        if (alias := self.places.find(value)) is not None:
+            self._awaits |= alias.is_late
+            return alias.text
         if is_plain(value) and not self.places.holds(value):
             return written(value)
         if kind in (list, tuple, set, frozenset):
@@ -412,7 +423,7 @@ class Collector:
         for cls in (*self._open, user):
             if isinstance(cls, type) and vars(cls).get(own) is value and name != f"{cls.__name__}_{own}":
                 self._awaits |= cls in self._open
-                return f"{cls.__name__}.{own}"  # a method in a table
+                return f"{cls.__name__}.{own}"  # a method stored in a dispatch table
         self._awaits |= any(value is each for each in self._open)
         if isinstance(value, type | types.FunctionType | types.BuiltinFunctionType):
             name = name if value.__name__ == "<lambda>" else value.__name__
@@ -428,20 +439,24 @@ class Collector:
         return self._object(value, each)
 
     def _object(self, value: Any, each: Callable[[Iterable[Any]], str]) -> str:
-        """An object that holds things of the user's, made as if it were pickled."""
+        """Return an expression that rebuilds an object which contains user-defined values, following the pickle
+        protocol.
+        """
         try:
             reduced: tuple[Any, ...] | str = value.__reduce_ex__(2)
         except TypeError:
             raise Stays from None
-        if isinstance(reduced, str):  # only by its name
+        if isinstance(reduced, str):  # pickled only by reference to its name
             raise Stays
         function, args, state, items, pairs, *_ = (*reduced, None, None, None)
         if is_generator(value):
             raise Stays
-        made = f"{each([function])}({each(args)})"
+        expression = f"{each([function])}({each(args)})"
         if (base := base_with_arguments(value, function)) is not None:
-            made = f"(lambda cls, *args: (made := cls.__new__(cls, *args), {each([base])}.__init__(made, *args))[0])"
-            made += f"({each([function, *args])})"
+            expression = (
+                f"(lambda cls, *args: (made := cls.__new__(cls, *args), {each([base])}.__init__(made, *args))[0])"
+            )
+            expression += f"({each([function, *args])})"
         if hasattr(value, "__setstate__"):
             parts: dict[str, Any] = {"made.__setstate__": state}
         else:
@@ -450,11 +465,11 @@ class Collector:
             parts = {_FILL_SLOTS if has_slots else "vars(made).update": (attributes or {}) | (slots or {})}
         parts |= {"made.extend": [*(items or ())], "made.update": dict(pairs or ())}
         for call, part in parts.items():
-            made = f"(lambda made: {call}({each([part])}) or made)({made})" if part else made
-        return made
+            expression = f"(lambda made: {call}({each([part])}) or made)({expression})" if part else expression
+        return expression
 
     def _packed(self, value: Any) -> str:
-        """A value of a library, such as a compiled pattern or an array."""
+        """Return an expression that unpickles a library object, such as a compiled pattern or an array."""
         if isinstance(value, TypeVar):
             return f"__import__('typing').TypeVar({value.__name__!r})"
         homes: dict[str, None] = {}
@@ -469,9 +484,9 @@ class Collector:
         try:
             data = pickle.dumps(value, protocol=4)
             Opened(io.BytesIO(data)).load()
-        except Exception:  # whatever its class raises
+        except Exception:  # pickling runs the class's own code, which may raise anything
             raise Stays from None
-        # A generator of random numbers would give all nodes the same ones.
+        # A copy of a random generator would give all nodes the same numbers.
         if any(home.startswith(("random", "numpy.random")) or not _is_importable(home) for home in homes):
             raise Stays
         self.modules.update(homes)
@@ -485,9 +500,11 @@ class Collector:
 
 
 def base_with_arguments(value: Any, maker: Any) -> type | None:
-    """Of a list, a dictionary or an exception: the base which takes the arguments that pickle would give the class.
+    """Return the built-in base class whose ``__init__`` takes the arguments that pickle would pass to the value's
+    class.
 
-    ``maker``: what pickle would call. None: the class takes them itself.
+    This applies to subclasses of lists, dictionaries or exceptions that define their own ``__init__``. ``maker`` is the
+    callable that pickle would use. Returns None if the class itself takes the arguments.
     """
     cls = type(value)
     own = [getattr(cls, name) for name in ("__init__", "__reduce__", "__reduce_ex__")]
@@ -497,28 +514,28 @@ def base_with_arguments(value: Any, maker: Any) -> type | None:
     return next(base for base in bases if not isinstance(vars(base).get("__init__", own[0]), types.FunctionType))
 
 
-def _is_idle(base: Any) -> bool:
-    """Whether nothing of the user's runs when a class gets this base."""
+def _has_no_hooks(base: Any) -> bool:
+    """Return whether subclassing ``base`` runs no user code, that is, no custom metaclass or ``__init_subclass__``."""
     return type(base) in (type, abc.ABCMeta) and not hasattr(base.__init_subclass__, "__func__")
 
 
-def _used_by(found: Definition) -> frozenset[str]:
-    """The names that a definition takes from around it."""
-    statement = ast.Expr(found.node) if isinstance(found.node, ast.Lambda) else found.node
+def _used_by(definition: Definition) -> frozenset[str]:
+    """Return the free names of a definition, ignoring its annotations."""
+    statement = ast.Expr(definition.node) if isinstance(definition.node, ast.Lambda) else definition.node
     return global_names(statement, annotations=False)
 
 
-def _gone(name: str, found: Definition) -> str:
-    """Why a name has no value."""
-    if name in found.variables:
+def _why_undefined(name: str, definition: Definition) -> str:
+    """Return the part of an error message that explains why ``name`` is undefined."""
+    if name in definition.variables:
         return "a variable of the function around it, which has ended; define it outside of that function"
     why = why_missing(name)
-    return f"which is not defined; {why or f'define it before the class{_as_own(name, found.node)}'}"
+    return f"which is not defined; {why or f'define it before the class{_self_hint(name, definition.node)}'}"
 
 
-def _as_own(name: str, node: ast.AST) -> str:
-    """The other way to mend it where the class may have forgotten ``self``."""
-    own = {"me"}  # of a protocol without __init__
+def _self_hint(name: str, node: ast.AST) -> str:
+    """Return a hint to write ``self.name`` if the class has such an attribute, otherwise an empty string."""
+    own = {"me"}  # a protocol without __init__ still has self.me
     for part in ast.walk(node):
         if isinstance(part, ast.FunctionDef):
             own.add(part.name)
@@ -528,24 +545,24 @@ def _as_own(name: str, node: ast.AST) -> str:
 
 
 def _is_replaced(function: Any, name: str) -> bool:
-    """Whether something else, such as what a decorator has made of it, has the name of a function or method."""
+    """Return whether the name of a function or method is now bound to another object, such as a decorator's result."""
     if not isinstance(function, types.FunctionType) or function.__name__ != name or "<" in function.__qualname__:
         return False
     first, *path = function.__qualname__.split(".")
-    found = function.__globals__.get(first)
+    bound = function.__globals__.get(first)
     for part in path:
-        found = inspect.getattr_static(found, part, None)
-    return found is not function
+        bound = inspect.getattr_static(bound, part, None)
+    return bound is not function
 
 
 def _renamed(node: Any, name: str, *, is_bare: bool) -> ast.stmt:
-    found: Any = copy.copy(node)
-    found.name = name or node.name
-    found.decorator_list = [] if is_bare else node.decorator_list
-    return found  # type: ignore[no-any-return]
+    renamed: Any = copy.copy(node)
+    renamed.name = name or node.name
+    renamed.decorator_list = [] if is_bare else node.decorator_list
+    return renamed  # type: ignore[no-any-return]
 
 
-def _stays(name: str, value: object) -> str:
+def _unserializable(name: str, value: object) -> str:
     if is_generator(value):
         return (
             f"{name}, a {type(value).__name__} with which all nodes would draw the same numbers; "
@@ -558,17 +575,17 @@ def _stays(name: str, value: object) -> str:
 
 
 def _home_of(value: Any) -> tuple[str, str] | None:
-    """The module from which a thing of a library can be imported, and its name there."""
+    """Return the (module, name) from which a library object can be imported, or None if there is none."""
     module, name = exported(value) or (getattr(value, "__module__", None), getattr(value, "__name__", None))
     if module == "__main__" or not isinstance(module, str) or not isinstance(name, str):
         return None
-    found = getattr(sys.modules.get(module), name, None)
-    # A simulation has put others in the places of some functions while it runs.
-    return (module, name) if found is value or getattr(found, "__wrapped__", None) is value else None
+    attribute = getattr(sys.modules.get(module), name, None)
+    # A running simulation replaces some functions with wrappers.
+    return (module, name) if attribute is value or getattr(attribute, "__wrapped__", None) is value else None
 
 
 def _undecorated(function: Any, name: str) -> Any:
-    """The function that its text defines, where its decorators have put another one in its place."""
+    """Return the undecorated function, if the decorators in its source explain its wrappers; otherwise ``function``."""
     for each in dict.fromkeys((name, getattr(function, "__name__", name))):
         for *around, inner in layers_of(function, each):
             definition = definition_of(inner)
@@ -592,7 +609,9 @@ def _missing(thing: Any) -> str:
 
 
 def _is_importable(module: str) -> bool:
-    """Whether another process with our search path finds it: being imported here is not enough."""
+    """Return whether another process with the same search path could import ``module``; being loaded here is not
+    enough.
+    """
     top = module.partition(".")[0]
     if top == "__main__":
         return False
@@ -601,8 +620,11 @@ def _is_importable(module: str) -> bool:
 
 
 def is_local(value: Any) -> bool:
-    """Whether its source must travel: things of a notebook, of a script, or made inside a function, and what a module
-    had before it was reloaded."""
+    """Return whether ``value`` cannot be imported by name, so that its source must be sent.
+
+    This is true of definitions in a notebook, a script or a function body, and of those left over from before a module
+    was reloaded.
+    """
     module = sys.modules.get(value.__module__)
     return (
         "<locals>" in value.__qualname__
@@ -612,7 +634,7 @@ def is_local(value: Any) -> bool:
 
 
 def _made_by_call(value: Any) -> str | None:
-    """The call that makes a class such as ``namedtuple("Pair", "a b")``, for which there is no definition."""
+    """Return the call that recreates a named tuple or enum without a ``class`` statement, or None for other values."""
     if not isinstance(value, type) or definition_of(value) is not None:
         return None
     if issubclass(value, tuple) and "_field_defaults" in vars(value):

@@ -1,4 +1,4 @@
-"""What went wrong in the user's code, and in which line of the user's own cell or file."""
+"""Describe exceptions raised by user code, and locate them in the user's own cell or file."""
 
 from __future__ import annotations
 
@@ -13,35 +13,38 @@ from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
 
 ERROR_CHARACTERS: Final = 500
-"""Of an error message, at most; a class may put anything into it."""
+"""The maximum length of an error message in an event, in characters. User code can raise messages of any size."""
 
 
 _collected: Final[list[list[str]]] = []
-"""The innermost block of :func:`collecting` comes last."""
+"""The stack of failure lists of the active :func:`collecting` blocks, innermost last."""
 
 
 @contextmanager
 def collecting() -> Iterator[list[str]]:
-    """Collect the failures that :func:`note_failure` is given inside this block, from all clusters of this process.
+    """Collect the failures passed to :func:`note_failure` inside this block, from all clusters of this process.
 
-    A block within this one keeps its own: what judges a class, such as a lab, reports the failures of its runs itself.
+    A nested block keeps its failures to itself, because a checker such as a lab's grader reports them on its own.
     """
-    found: list[str] = []
-    _collected.append(found)
+    failures: list[str] = []
+    _collected.append(failures)
     try:
-        yield found
+        yield failures
     finally:
-        del _collected[next(place for place, each in enumerate(_collected) if each is found)]
+        del _collected[next(index for index, each in enumerate(_collected) if each is failures)]
 
 
 def note_failure(text: str) -> None:
-    """The user's code has ended a node, or a node does without it. ``text``: which node, and why."""
+    """Record that user code has crashed a node, or that a node runs without it.
+
+    ``text`` names the node and the cause.
+    """
     if _collected:
         _collected[-1].append(text)
 
 
 def leave_to_debugger(error: BaseException) -> None:
-    """Do what Python does with an error that it reports at its prompt: `%debug` and `pdb.pm()` open it."""
+    """Store ``error`` as the interactive session's last exception, so that ``%debug`` and ``pdb.pm()`` can open it."""
     if hasattr(sys, "ps1"):
         sys.last_type, sys.last_value, sys.last_traceback = type(error), error, error.__traceback__
         if sys.version_info >= (3, 12):
@@ -49,7 +52,7 @@ def leave_to_debugger(error: BaseException) -> None:
 
 
 def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
-    """The last line of a source that an error came through, and its text; 0 if there is none."""
+    """Return the number and text of the innermost line of ``source`` in the traceback, or ``(0, "")``."""
     lines = source.source.split("\n")
     number = 0
     if isinstance(error, SyntaxError) and error.filename == source.filename:
@@ -62,11 +65,11 @@ def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
 
 
 UNREAD: Final = "# Not read: {}, {}\n"
-"""A line of a source: a name that has no value, and the error in the cell that defines it."""
+"""A template for a comment in generated source: an undefined name, and the syntax error in the cell that defines it."""
 
 
 def what(error: BaseException, source: str = "") -> str:
-    """The error itself, in words."""
+    """Return a description of ``error`` without its location, adding a hint for common mistakes."""
     if isinstance(error, SystemExit):
         return f"it called exit({error.code if error.code is not None else ''}); a node runs until it is killed"
     if isinstance(error, GoStoreError):
@@ -74,38 +77,44 @@ def what(error: BaseException, source: str = "") -> str:
     if isinstance(error, MemoryError):
         return "MemoryError: it takes more memory than a node may have"
     text = str(error.msg if isinstance(error, SyntaxError) else error)
-    if isinstance(error, NameError) and (found := re.search(UNREAD.format(error.name, "(.*)"), source)):
-        text += f", because of {found[1]}"
+    if isinstance(error, NameError) and (unread := re.search(UNREAD.format(error.name, "(.*)"), source)):
+        text += f", because of {unread[1]}"
     if isinstance(error, AttributeError):
-        text += _of_me(error)
+        text += _me_hint(error)
     return f"{type(error).__name__}: {text}" if text else type(error).__name__
 
 
-def _of_me(error: AttributeError) -> str:
-    """For ``self.send`` instead of ``self.me.send``."""
+def _me_hint(error: AttributeError) -> str:
+    """Return a "did you mean" hint if the user wrote, for example, ``self.send`` instead of ``self.me.send``."""
     me = getattr(error.obj, "__dict__", {}).get("me")
     return f"; did you mean self.me.{error.name}?" if me is not None and error.name in dir(me) else ""
 
 
 def describe_failure(error: BaseException, source: PolicySource) -> str:
-    """What went wrong when a class was loaded or called, with the line."""
+    """Return a message, with the offending line, for an exception raised while loading or calling a user's class."""
     number, text = line_of(error, source)
     if not number:
         return f"{source.name}: {what(error, source.source)}"
-    shown = source.place(number)
-    if not shown:
+    location = source.place(number)
+    if not location:
         return f"{source.name}, in what it uses: {what(error, source.source)}\n    | {text}"
-    return f"{source.name}, {shown}: {what(error, source.source)}\n    {shown.rpartition(' ')[2]} | {text}"
+    return f"{source.name}, {location}: {what(error, source.source)}\n    {location.rpartition(' ')[2]} | {text}"
 
 
 def failure_facts(source: PolicySource, callback: str, error: BaseException) -> dict[str, Any]:
-    """The same as fields of an event. ``line``: of the user's cell or file; 0 when it was not there."""
+    """Return the event fields that describe an exception in a callback.
+
+    ``line`` is the line number in the user's cell or file, or 0 if the exception came from elsewhere.
+    """
     number, text = line_of(error, source)
     _, line = source.place_of(number)
-    told = what(error, source.source)[:ERROR_CHARACTERS]
-    return {"callback": callback, "error": told, "line": line, "text": text.strip()}
+    message = what(error, source.source)[:ERROR_CHARACTERS]
+    return {"callback": callback, "error": message, "line": line, "text": text.strip()}
 
 
 def line_below(place: str, text: str) -> str:
-    """The line at fault, to stand below the message. ``place``: empty if the line is not in the class."""
+    """Format the offending line for display below an error message.
+
+    ``place`` is empty if the line is outside the class.
+    """
     return f"\n    {place}: {text}" if place else f"\n    {text}" if text else ""

@@ -1,12 +1,14 @@
-"""Definitions inside a function that has returned, with what its variables have given.
+"""Substitute values into definitions that used the local variables of a factory function which has returned.
+
+For example::
 
     def build(pause):
         class Mine:
             pause_s = pause
         return Mine
 
-``pause`` is gone, but ``Mine.pause_s`` holds what it gave. Variables that methods use are still there: they close over
-them.
+``pause`` no longer exists, but ``Mine.pause_s`` still holds its value. Variables that methods use need no substitution,
+because closures keep them alive.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ Span = tuple[int, int, int, int]
 
 
 def filled(found: Definition, made: Mapping[ast.expr, str]) -> Definition:
-    """The definition with other texts for some of its expressions. Lines keep their numbers."""
+    """Return the definition with each expression in ``made`` replaced by its new source, preserving line numbers."""
     starts = [0, *itertools.accumulate(len(line.encode()) for line in found.lines)]
     text = "".join(found.lines).encode()
     for expression, value in sorted(made.items(), key=lambda each: _span(each[0]), reverse=True):
@@ -53,7 +55,7 @@ def _span(node: ast.expr) -> Span:
 
 
 def results_in(thing: Any, node: Any) -> Iterator[tuple[ast.expr, Any]]:
-    """The expressions that ran when a class or function was made, each with what it gave."""
+    """Yield each expression that was evaluated when a class or function was defined, paired with its live value."""
     if not isinstance(thing, type):
         yield from zip(node.args.defaults, thing.__defaults__ or (), strict=False)
         for argument, default in zip(node.args.kwonlyargs, node.args.kw_defaults, strict=True):
@@ -63,8 +65,8 @@ def results_in(thing: Any, node: Any) -> Iterator[tuple[ast.expr, Any]]:
     live = vars(thing)
     yield from zip(node.bases, thing.__bases__, strict=False)
     for name, expression in given_in(node.body).items():
-        if (called := mangled(f"{thing.__name__}.{name}").rpartition(".")[2]) in live:
-            yield expression, live[called]
+        if (mangled_name := mangled(f"{thing.__name__}.{name}").rpartition(".")[2]) in live:
+            yield expression, live[mangled_name]
     for inner in node.body:
         value = live.get(getattr(inner, "name", ""))
         if isinstance(inner, ast.ClassDef) and isinstance(value, type):

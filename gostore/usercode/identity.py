@@ -1,7 +1,8 @@
-"""Which code a row was made by: a hash of a function and of everything of the user's that it uses.
+"""Fingerprint the code that produced a row of a sweep: a hash of a function and all user code that it depends on.
 
-Compiled code is compared, not text: comments and layout do not count, and it works for what has no source, such as a
-lambda at a prompt. Code of installed packages, GoStore's included, does not count; a row names their versions instead.
+The hash covers bytecode rather than source. Comments and layout therefore do not matter, and functions without source,
+such as a lambda typed at a prompt, can be hashed. Installed packages, including GoStore, are not hashed; a row records
+their versions instead.
 """
 
 from __future__ import annotations
@@ -30,31 +31,31 @@ INSTALLED: Final = tuple(
     str(Path(str(folder)).resolve())
     for folder in (
         *{sysconfig.get_paths()[name] for name in ("stdlib", "platstdlib", "purelib", "platlib")},
-        PACKAGE_ROOT,
-        Path(functools.__file__).parent,  # in a browser tab, Python's modules are in an archive
+        Path(__file__).parents[1],
+        Path(functools.__file__).parent,  # in Pyodide, the standard library is in an archive
     )
 )
-"""Where the code of others lies."""
+"""The directories of the standard library, installed packages and GoStore, whose code is not hashed."""
 
 DEPTH_MAX: Final = 50
-"""How deeply constants may be nested before they count by their type alone."""
+"""The nesting depth at which constants are no longer included in the hash."""
 
 
 FORMER_DIGITS: Final = 12
-"""Of a digest: these come first, and are all that rows of former releases have."""
+"""The number of hexadecimal digits in each half of a digest. Rows from earlier releases have only the first half."""
 
 
 class Source:
-    """What ``function`` uses. ``digest``: its hash, 24 hexadecimal digits.
+    """The fingerprint and the dependencies of a function.
 
-    The first half is the hash of former releases, by which their rows are found. It leaves out what the user's modules
-    import and what objects hold.
+    ``digest`` is the hash, 24 hexadecimal digits. Its first half is the hash that earlier releases computed, so that
+    their rows can still be found. That half ignores the imports of the user's modules and the attributes of objects.
 
-    ``elsewhere``: the hash of the same function in the script that defines it, if it was imported here, and the other
-    way round. It is ``digest`` if there is no such place.
+    ``elsewhere`` is the hash that the function would have if its file ran as a script instead of being imported, or the
+    other way round. It equals ``digest`` if there is no such alternative.
 
-    ``cells``: file name -> lines of the notebook cells that it was defined in, which no other process can read.
-    ``used``: the functions, classes and modules that it uses.
+    ``cells`` maps file names to the lines of the notebook cells that define the code, which other processes cannot
+    read. ``used`` lists the functions, classes and modules that the function depends on.
     """
 
     def __init__(self, function: Callable[..., Any], *more: object) -> None:
@@ -72,9 +73,9 @@ class Source:
 
     @functools.cached_property
     def text(self) -> str:
-        """The hash of the same things by their texts, which other versions of Python compile to other code.
+        """A hash of the source instead of the bytecode, which is therefore the same in every version of Python.
 
-        Layout counts, comments do not.
+        Layout affects this hash, but comments do not.
         """
         reader = _TextReader(whole=True)
         for thing in self._things:
@@ -84,9 +85,10 @@ class Source:
 
 class _Reader:
     def __init__(self, *, whole: bool, called: Mapping[str, str] = MappingProxyType({})) -> None:
+        """Walks the dependencies of a value and feeds them into a SHA-256 hash."""
         self._whole = whole
         self._called = called
-        """Modules that count under another name."""
+        """Maps module names to the names under which they are hashed."""
         self._hash = hashlib.sha256()
         self._seen: dict[int, object] = {}
         self.cells: dict[str, list[str]] = {}
@@ -101,7 +103,7 @@ class _Reader:
     def digest(self) -> str:
         return self._hash.hexdigest()[:FORMER_DIGITS]
 
-    def _say(self, *parts: object) -> None:
+    def _update(self, *parts: object) -> None:
         for part in parts:
             text = part if isinstance(part, bytes) else repr(part).encode()
             self._hash.update(len(text).to_bytes(8, "big") + text)
@@ -113,7 +115,7 @@ class _Reader:
     def add(self, value: object, depth: int) -> None:
         if isinstance(value, type | types.FunctionType | types.ModuleType | types.MethodType):
             if id(value) in self._seen:
-                self._say("again")
+                self._update("again")
                 return
             self._seen[id(value)] = value
         if isinstance(value, types.MethodType):
@@ -129,52 +131,55 @@ class _Reader:
             self._constant(value, depth)
 
     def _function(self, function: types.FunctionType, depth: int) -> None:
-        self._say("function", *self._name_of(function))
+        self._update("function", self._name_of(function.__module__), function.__qualname__)
         if _is_installed(function.__module__):
             return
         self._code(function.__code__)
         self._constant([function.__defaults__, function.__kwdefaults__], depth)
         around = function.__globals__
         for name in sorted(set(names_in(function.__code__)) & set(around)):
-            self._say(name)
+            self._update(name)
             self.add(around[name], depth + 1)
         for cell in function.__closure__ or ():
             try:
                 self.add(cell.cell_contents, depth + 1)
             except ValueError:  # not assigned yet
-                self._say("empty")
-        if self._whole and hasattr(function, "registry"):  # by `functools.singledispatch`
+                self._update("empty")
+        if self._whole and hasattr(function, "registry"):  # a `functools.singledispatch` function
             self.add(dict(function.registry), depth + 1)
 
     def _class(self, cls: type, depth: int) -> None:
-        self._say("class", *self._name_of(cls))
+        self._update("class", self._name_of(cls.__module__), cls.__qualname__)
         if _is_installed(cls.__module__):
             return
         for base in cls.__bases__:
             self.add(base, depth + 1)
         for name, value in sorted(vars(cls).items()):
-            found = getattr(value, "__func__", None) or getattr(value, "fget", None) or value
-            if self._counts(name, found):
-                self._say(name)
-                self.add(found, depth + 1)
+            member = getattr(value, "__func__", None) or getattr(value, "fget", None) or value
+            if self._counts(name, member):
+                self._update(name)
+                self.add(member, depth + 1)
 
     def _counts(self, name: str, value: object) -> bool:
-        """Whether something in a class is more than what Python adds to each."""
+        """Return whether a class attribute is hashed.
+
+        Bookkeeping attributes that Python adds to every class are not.
+        """
         return name not in ("__dict__", "__weakref__", "__module__", "__firstlineno__", "__static_attributes__")
 
     def _module(self, module: types.ModuleType, depth: int) -> None:
-        self._say("module", released_name(module.__name__)[0])
+        self._update("module", module.__name__)
         file = getattr(module, "__file__", None)
         if file and not _is_installed(module.__name__):
             try:
-                self._say(Path(file).read_bytes())
+                self._update(Path(file).read_bytes())
             except OSError:
-                return  # its name is all there is
+                return  # only its name can be hashed
             if self._whole and not _is_in_site(module.__name__):
                 self._imports(module, depth)
 
     def _imports(self, module: types.ModuleType, depth: int) -> None:
-        """The modules that this one uses things of."""
+        """Hash the modules that ``module`` imports, or from which it imports functions or classes."""
         for _, value in sorted(vars(module).items()):
             home = value if isinstance(value, types.ModuleType) else _home(value)
             if home is not None and home is not module and home.__name__ != "__main__":
@@ -182,11 +187,11 @@ class _Reader:
 
     def _constant(self, value: object, depth: int) -> None:
         kind = type(value)
-        self._say(released_name(kind.__module__, kind.__name__)[1])
+        self._update(kind.__name__)
         if self._whole and isinstance(value, list | tuple | dict | set | frozenset) and _is_own(kind):
             self.add(kind, depth + 1)
         if kind in (bool, int, float, complex, str, bytes, type(None), type(Ellipsis)):
-            self._say(value)
+            self._update(value)
         elif isinstance(value, list | tuple):
             for item in value:
                 self.add(item, depth + 1)
@@ -195,20 +200,20 @@ class _Reader:
                 self.add(key, depth + 1)
                 self.add(item, depth + 1)
         elif isinstance(value, set | frozenset):
-            self._say(sorted(map(repr, value)))  # their order differs between processes
+            self._update(sorted(map(repr, value)))  # set order differs between processes
         elif kind.__module__.partition(".")[0] in ("numpy", "pandas", "datetime", "decimal", "fractions", "pathlib"):
-            self._say(pickle.dumps(value, protocol=4))
+            self._update(pickle.dumps(value, protocol=4))
         elif self._whole and isinstance(value, functools.partial):
             self.add([value.func, value.args, value.keywords], depth + 1)
         elif self._whole and isinstance(wrapped := getattr(value, "__wrapped__", None), types.FunctionType):
-            self.add(wrapped, depth + 1)  # by functools.cache, for example
+            self.add(wrapped, depth + 1)  # wrapped by functools.cache, for example
         else:
             self.add(kind, depth + 1)
             if self._whole and (_is_own(kind) or kind is types.SimpleNamespace):
                 self._held(value, depth)
 
     def _held(self, value: object, depth: int) -> None:
-        """The attributes of an object of the user's."""
+        """Hash the attributes of an instance of a user-defined class."""
         if id(value) in self._seen:
             return
         self._seen[id(value)] = value
@@ -217,9 +222,9 @@ class _Reader:
         self._constant(held | getattr(value, "__dict__", {}), depth)
 
     def _code(self, code: types.CodeType) -> None:
-        """Compiled code without the places it came from."""
+        """Hash a code object, ignoring its file name and line numbers."""
         self._remember(code)
-        self._say(code.co_code, code.co_names, code.co_varnames, code.co_freevars, code.co_cellvars)
+        self._update(code.co_code, code.co_names, code.co_varnames, code.co_freevars, code.co_cellvars)
         for constant in code.co_consts:
             if isinstance(constant, types.CodeType):
                 self._code(constant)
@@ -233,12 +238,12 @@ class _Reader:
 
 
 class _TextReader(_Reader):
-    """Reads what does not depend on the version of Python."""
+    """Hashes source instead of bytecode, so that the result does not depend on the version of Python."""
 
     def _code(self, code: types.CodeType) -> None:
         try:
-            self._say(_without_comments(inspect.getsource(code)))
-        except (OSError, TypeError, SyntaxError):  # no text is left, so that only this version knows it
+            self._update(_without_comments(inspect.getsource(code)))
+        except (OSError, TypeError, SyntaxError):  # without source, fall back to version-specific bytecode
             super()._code(code)
 
     def _counts(self, name: str, value: object) -> bool:
@@ -246,13 +251,16 @@ class _TextReader(_Reader):
 
 
 def _is_written(function: types.FunctionType) -> bool:
-    """Whether it is of the user's, and not made by a decorator such as ``dataclass``."""
+    """Return whether the user wrote the function, as opposed to a library or a decorator such as ``dataclass``."""
     file = function.__code__.co_filename
     return not file.startswith("<string") and not any(Path(file).is_relative_to(folder) for folder in INSTALLED)
 
 
 def _without_comments(text: str) -> str:
-    """The text of a function. Python's own tokens would differ between versions, for example those of f-strings."""
+    """Return a function's source without comments and blank lines.
+
+    The result is text because token streams differ between Python versions, for example for f-strings.
+    """
     lines = textwrap.dedent(text).splitlines()
     for token in tokenize.generate_tokens(io.StringIO("\n".join(lines) + "\n").readline):
         if token.type == tokenize.COMMENT:
@@ -262,7 +270,7 @@ def _without_comments(text: str) -> str:
 
 
 def _called_elsewhere(module: str) -> dict[str, str]:
-    """A module of the user's -> its name where it runs as a script; the script that runs -> its name as a module."""
+    """Map a user module's name to ``__main__``, or ``__main__`` to the script's importable module name."""
     if module != "__main__":
         return {} if _is_installed(module) else {module: "__main__"}
     file = getattr(sys.modules.get(module), "__file__", None)
@@ -274,14 +282,14 @@ def _listed(slots: str | Iterable[str]) -> list[str]:
 
 
 def _home(value: object) -> types.ModuleType | None:
-    """The module that a function or class comes from."""
+    """Return the module that defines a function or class, or None for other values."""
     name = getattr(value, "__module__", None) if isinstance(value, type | types.FunctionType) else None
     return sys.modules.get(name) if isinstance(name, str) else None
 
 
 def _is_installed(module: str) -> bool:
-    """Whether a module belongs to Python, to an installed package or to GoStore."""
-    if module == "__main__":  # a notebook, or a script wherever it lies
+    """Return whether a module belongs to the standard library, an installed package or GoStore."""
+    if module == "__main__":  # a notebook or script is user code, wherever it is stored
         return False
     if module.partition(".")[0] in sys.stdlib_module_names or module == "builtins":
         return True
@@ -294,6 +302,6 @@ def _is_own(kind: type) -> bool:
 
 
 def _is_in_site(module: str) -> bool:
-    """Whether a module is a package of another environment or of the user's account, which :data:`INSTALLED` lacks."""
+    """Return whether a module is in any site-packages directory, even one that :data:`INSTALLED` does not list."""
     file = getattr(sys.modules.get(module), "__file__", None) or ""
     return not {"site-packages", "dist-packages"}.isdisjoint(Path(file).parts)

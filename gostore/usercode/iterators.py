@@ -1,8 +1,8 @@
-"""Iterators that may go on for ever inside of C, where no loop of the class turns, and nothing can interrupt them.
+"""Bounded replacements for iterators that C code could consume forever, out of reach of the step limit.
 
-``sum(range(10**12))`` and ``max(itertools.count())`` are single calls. What a class gets here in place of these
-iterators behaves alike, and raises :class:`EndlessLoop` after :data:`VALUES_MAX` values. A range that is no longer than
-that is an ordinary one.
+``sum(range(10**12))`` and ``max(itertools.count())`` are single calls that nothing can interrupt. The replacements
+behave like the originals, but raise :class:`EndlessLoop` after :data:`VALUES_MAX` values. A range within that limit
+remains an ordinary ``range``.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from types import ModuleType
 from typing import Any, Final
 
 VALUES_MAX: Final = 5_000_000
-"""About half a second of work."""
+"""The number of values that a bounded iterator may yield, which takes about half a second."""
 
 ENDLESS: Final = "this code does not end: look for a loop that never stops"
 
 
 class EndlessLoop(RuntimeError):
-    """A callback took more steps than it may."""
+    """A callback exceeded its step limit, probably because of an infinite loop."""
 
 
 class _Rest:
-    """What comes after the last value that is allowed: nothing, or an error."""
+    """The tail of a bounded iterator: raises :class:`EndlessLoop` if the underlying iterator has any value left."""
 
     def __init__(self, values: Iterator[Any]) -> None:
         self._values = values
@@ -37,12 +37,12 @@ class _Rest:
 
 
 def _bounded(values: Iterator[Any]) -> Iterator[Any]:
-    # All of this runs inside of C, as fast as the iterator itself.
+    # This runs entirely in C, as fast as the iterator itself.
     return itertools.chain(itertools.islice(values, VALUES_MAX), _Rest(values))
 
 
 class _LongRange(Sequence[int]):
-    """A range that nobody can go through. It is used for what takes no time: its length, its values by their index."""
+    """A range that is too long to iterate over completely. Length and indexing work as usual; iteration is bounded."""
 
     __slots__ = ("_values",)
 
@@ -57,8 +57,8 @@ class _LongRange(Sequence[int]):
         return len(self._values)
 
     def __getitem__(self, index: Any) -> Any:
-        found = self._values[index]
-        return _bounded_range(found) if isinstance(found, range) else found
+        item = self._values[index]
+        return _bounded_range(item) if isinstance(item, range) else item
 
     def __iter__(self) -> Iterator[int]:
         return _bounded(iter(self._values))
@@ -91,7 +91,7 @@ class _LongRange(Sequence[int]):
 
 
 def bounded_range(function: Callable[..., Any]) -> Callable[..., Any]:
-    """What is called where the class calls ``range``, unless that is a function of its own."""
+    """Return the bounded replacement if ``function`` is the built-in ``range``, otherwise ``function`` itself."""
     return _range if function is range else function
 
 
@@ -104,12 +104,12 @@ def _bounded_range(values: range) -> Any:
 
 
 def bounded_iter(*args: Any) -> Iterator[Any]:
-    """``iter``. With two arguments it calls a function until that returns the second one."""
+    """Replace ``iter``, bounding its two-argument form, which calls a function until it returns a sentinel."""
     return _bounded(iter(*args)) if len(args) == 2 else iter(*args)
 
 
 def _again(iterator: Iterator[Any]) -> Iterator[Any]:
-    """For ``__iter__``: goes on with the iterator itself."""
+    """Implement ``__iter__`` by returning a bounded iterator that advances ``iterator`` itself."""
     return _bounded(itertools.starmap(next, itertools.repeat((iterator,))))
 
 

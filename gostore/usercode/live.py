@@ -1,4 +1,4 @@
-"""What a class of the running program consists of, as source text that defines it anywhere."""
+"""Capture a class of the running program as self-contained source code."""
 
 from __future__ import annotations
 
@@ -10,16 +10,20 @@ from gostore.usercode.collector import Collector
 from gostore.usercode.packing import with_modules
 
 SOURCE_SIZE_BYTES_MAX: Final = 1024 * 1024
-"""A class with all that it uses; larger is refused before it is sent."""
+"""The maximum size, in bytes, of a class's source with its dependencies. A larger source is rejected before it is sent.
+"""
 
 
 def _class_of(value: object) -> str:
-    """The name of the class that was meant where this object was given."""
+    """Return a class name to suggest in the error message when the user passed ``value`` instead of a class."""
     return "MyRing" if type(value).__module__ in ("builtins", "functools") else type(value).__name__
 
 
 def policy_source(cls: type | PolicySource) -> PolicySource:
-    """The class as it travels; a source is that already. Raises :class:`PolicyError` that names what cannot."""
+    """Return the self-contained source of ``cls``. A :class:`PolicySource` is returned unchanged.
+
+    Raises :class:`PolicyError`, naming the cause, if the class or one of its dependencies cannot be serialized.
+    """
     if isinstance(cls, PolicySource):
         return cls
     if not isinstance(cls, type):
@@ -34,7 +38,7 @@ def policy_source(cls: type | PolicySource) -> PolicySource:
     if len(source.encode()) > SOURCE_SIZE_BYTES_MAX:
         raise PolicyError(
             f"{cls.__name__} and what it uses are {len(source):,} characters; "
-            f"at most {SOURCE_SIZE_BYTES_MAX:,} can travel"
+            f"at most {SOURCE_SIZE_BYTES_MAX:,} can be sent to the nodes"
         )
     after = text.count("\n") - sum(part.count("\n") + 1 for part in assigned)
     prelude = after - body.count("\n") - 1

@@ -1,4 +1,4 @@
-"""Loads the user's code from its source: for a node of a protocol, for a slot of the store, for a grader."""
+"""Load a user's class from its source, for a protocol node, a policy slot of the store, or a grader."""
 
 from __future__ import annotations
 
@@ -24,18 +24,23 @@ from gostore.usercode.steps import UNCOUNTED, Steps, counted
 
 
 class Code:
-    """A source, compiled once with its steps. Raises :class:`PolicyError` that shows the line at fault."""
+    """A user's source, compiled once with step counting, from which each node loads its own copy of the class.
+
+    The constructor raises :class:`PolicyError`, showing the offending line, if the source does not compile.
+    """
 
     def __init__(self, source: PolicySource) -> None:
         self.source = source
         lines = source.source.splitlines(keepends=True)
         linecache.cache[source.filename] = (len(source.source), None, lines, source.filename)  # for tracebacks
         self.modules: dict[str, Any] = {}
-        """See ``OwnModules.known``."""
+        """The cache of compiled user modules that all nodes of this class share as ``OwnModules.known``."""
         self._first: dict[int, tuple[Any, bytes]] = {}
-        """What the first node has computed beside the class, by the number of its statement, and the same as bytes."""
+        """Maps the index of a top-level assignment to the value that the first node computed, and its marshalled bytes.
+        """
         self._tables: dict[str, tuple[Any, bytes]] = {}
-        """Class attribute -> the first node's value, and the same as bytes; these are empty if it can change."""
+        """Maps a class attribute to the first node's value and its marshalled bytes, which are empty if it is mutable.
+        """
         try:
             self._code = _compiled(source.source, source.filename)
         except (SyntaxError, ValueError, RecursionError) as error:
@@ -43,11 +48,14 @@ class Code:
         install(source.source)
 
     def load(self, kind: str, around: dict[str, Any]) -> Any:
-        """The class, in a module of its own. ``around``: its builtins. Raises whatever the source raises."""
+        """Execute the source in a fresh module, with ``around`` as its builtins, and return the class.
+
+        Exceptions raised by the source propagate.
+        """
         module = types.ModuleType(f"{kind}_{self.source.name}")
         around[_SAME] = self._same
         vars(module)["__builtins__"] = around
-        # Dataclasses look up their module by name while they are made.
+        # `dataclass` looks up the module by name while it processes a class.
         sys.modules[module.__name__] = module
         exec(self._code, vars(module))
         cls = vars(module).get(self.source.name)
@@ -56,9 +64,9 @@ class Code:
         return cls
 
     def _share_tables(self, cls: type) -> None:
-        """Let all nodes have the same tuples and frozen sets in class attributes: ten thousand copies take gigabytes.
+        """Share equal tuples and frozen sets in class attributes between nodes; ten thousand copies can take gigabytes.
 
-        What can be changed, such as a list, each node has for itself.
+        Each node keeps its own copy of mutable values such as lists.
         """
         for name, value in list(vars(cls).items()):
             if type(value) not in (tuple, frozenset):
@@ -70,7 +78,11 @@ class Code:
                 setattr(cls, name, first)
 
     def _same(self, number: int, value: Any) -> Any:
-        """What all nodes have of a value that may be random. In a notebook, it is drawn once, too."""
+        """Return the first node's value for top-level assignment ``number``, so that all nodes agree on random
+        literals.
+
+        This matches a notebook, where the assignment also runs only once.
+        """
         known = self._first.get(number)
         if known is not None and known[1] and _packed(value) == known[1]:
             return value
@@ -85,11 +97,11 @@ class Code:
 _SAME: Final = "__same__"
 
 NO_REFERENCES: Final = 2
-"""The version of ``marshal`` in which equal constants have equal bytes."""
+"""The ``marshal`` format version without object references, in which equal constants have equal bytes."""
 
 
 def _packed(value: Any) -> bytes:
-    """Equal for equal values of equal types; empty if something in it is an object."""
+    """Marshal a value for exact comparison of values and types. Return empty bytes if it cannot be marshalled."""
     try:
         return marshal.dumps(value, NO_REFERENCES)
     except ValueError:
@@ -102,7 +114,7 @@ def _compiled(text: str, file: str) -> types.CodeType:
 
 
 def _shared(tree: ast.Module) -> ast.Module:
-    """The code, with all that calls give to names beside the class passed through :meth:`Code._same`."""
+    """Rewrite each top-level assignment that contains a call to pass its value through :meth:`Code._same`."""
     for number, node in enumerate(tree.body):
         value = node.value if isinstance(node, ast.Assign | ast.AnnAssign) else None
         if value is not None and any(isinstance(part, ast.Call) for part in ast.walk(value)):
@@ -112,29 +124,35 @@ def _shared(tree: ast.Module) -> ast.Module:
 
 
 def _frozen(value: ast.expr) -> ast.Constant | None:
-    """``frozenset([1, 2])`` as the constant that it is. Of tuples, Python makes constants itself."""
+    """Fold ``frozenset([1, 2])`` into a constant, as Python already does for tuples.
+
+    Return None for other expressions.
+    """
     match value:
         case ast.Call(ast.Name("frozenset"), [ast.List() as listed], []):
-            with contextlib.suppress(ValueError, TypeError):  # not only constants
-                return ast.Constant(frozenset(ast.literal_eval(listed)))  # type: ignore[arg-type]  # the compiler makes such ones itself
+            with contextlib.suppress(ValueError, TypeError):  # some item is not a literal
+                return ast.Constant(frozenset(ast.literal_eval(listed)))  # type: ignore[arg-type]  # the compiler accepts frozensets
     return None
 
 
 def made_again(text: str, value: str, around: dict[str, Any]) -> Any:
-    """A value, in words that ``text`` defines: what a program has put into one of the user's own modules."""
+    """Execute the source ``text``, then evaluate and return the expression ``value`` in its namespace.
+
+    Generated source calls this to recreate a value that the program assigned in one of the user's own modules.
+    """
     file = f"<assigned {zlib.crc32(text.encode()):x}>"
-    linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # for tracebacks, and to travel on
+    linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # for tracebacks and recapture
     names: dict[str, Any] = {"__builtins__": around, "__name__": "assigned"}
     tree = ast.parse(text, file)
     exec(compile(counted(tree) if "__step__" in around else tree, file, "exec"), names)
-    return eval(value, names)  # noqa: S307 - the program's own
+    return eval(value, names)  # noqa: S307 - generated from the user's program
 
 
 def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] = vars(builtins)) -> type:
-    """Compile a class, check that it fits its slot, and return it. ``python``: the builtins that it finds.
+    """Compile a class, check that it conforms to its slot, and return it. ``python`` provides its builtins.
 
-    Loading and the check take a bounded number of steps. Raises :class:`PolicyError` (definite) that names slot and
-    class and shows the line at fault.
+    Loading and checking are subject to the step limit. Raises :class:`PolicyError` (definite), which names the slot and
+    the class and shows the offending line.
     """
     slot = SLOTS.get(slot_name)
     if slot is None:
@@ -155,7 +173,7 @@ def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] 
     except BaseException as error:
         if isinstance(error, (KeyboardInterrupt, GeneratorExit)):
             raise
-        # The message has all that the slot's own check found. For an error in the class, its traceback helps, too.
+        # The message fully describes a failed conformance check. Keep the traceback only for errors inside the class.
         cause = error if line_of(error, source)[0] else None
         raise PolicyError(f"slot {slot_name!r}: {describe_failure(error, source)}") from cause
     around.update(UNCOUNTED)

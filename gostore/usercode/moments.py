@@ -1,7 +1,7 @@
-"""Times that a program has read beside its class: ``START = time.time()``.
+"""Detect variables outside a user's class that hold a clock reading, such as ``START = time.time()``.
 
-In real processes, nodes have the value that the program has. A simulation has a time of its own, with which that value
-has nothing to do, so there a node reads its own clock where the program has read its machine's.
+Real nodes receive the program's value. That value is meaningless in a simulation's virtual time, so a simulated node
+evaluates the expression again with its own clock.
 """
 
 from __future__ import annotations
@@ -18,50 +18,51 @@ from gostore.usercode.texts import given_to
 
 _NOW: Final = {"now", "today", "utcnow"}
 _HARMLESS: Final = ("builtins", "calendar", "datetime", "math", "time", "zoneinfo")
-"""Modules that an expression may use beside a clock, and still be made again without harm."""
+"""The modules that a clock-reading expression may use and still be safe to evaluate again."""
 
 
 def moment_of(name: str, thing: Any, scope: Mapping[str, Any]) -> tuple[ast.expr, str] | None:
-    """How the program has read a time that a class or function uses by this name, and the text that says so.
+    """Return the clock-reading expression assigned to ``name``, and the source text that contains it.
 
-    ``scope``: what stands around it. None: the name holds something else.
+    ``scope`` holds the names visible to ``thing``, the class or function that uses ``name``. Returns None if the name
+    does not hold a clock reading.
     """
     if isinstance(scope[name], bool | str | bytes | type(None) | type | types.FunctionType | types.ModuleType):
         return None
-    found: tuple[ast.expr, str] | None = None
+    reading: tuple[ast.expr, str] | None = None
     for expression, text in given_to(name, thing):
         expected = value_of(expression, scope)
         if expected is not NOTHING:
             if same_value(expected, scope[name]):
                 return None
-        elif found is None:
+        elif reading is None:
             if not is_moment(expression, scope):
                 return None
-            found = expression, text
-    return found
+            reading = expression, text
+    return reading
 
 
 def is_moment(expression: ast.expr, scope: Mapping[str, Any]) -> bool:
-    """Whether an expression reads a clock and does nothing else."""
+    """Return whether an expression reads a clock and has no other effect."""
     parts = [*ast.walk(expression)]
     attributes = {part.attr for part in parts if isinstance(part, ast.Attribute)}
     return bool(_reads_clock({part.id for part in parts if isinstance(part, ast.Name)}, attributes, scope))
 
 
 def _reads_clock(names: Collection[str], attributes: Collection[str], scope: Mapping[str, Any]) -> bool | None:
-    """None: it does something else, too."""
-    found = False
+    """Return whether code that uses these names reads a clock, or None if it may also have other effects."""
+    reads_clock = False
     for name in names:
         value = scope.get(name, vars(builtins).get(name))
         home = str(value.__name__ if isinstance(value, types.ModuleType) else getattr(value, "__module__", ""))
         if home.partition(".")[0] in _HARMLESS:
-            found |= home == "time" or (home == "datetime" and not _NOW.isdisjoint(attributes))
+            reads_clock |= home == "time" or (home == "datetime" and not _NOW.isdisjoint(attributes))
         elif isinstance(value, types.FunctionType):
             used = value.__code__.co_names
             inside = _reads_clock([each for each in used if each in value.__globals__], used, value.__globals__)
             if inside is None:
                 return None
-            found |= inside
+            reads_clock |= inside
         elif not is_plain(value):
             return None
-    return found
+    return reads_clock

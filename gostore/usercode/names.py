@@ -1,4 +1,4 @@
-"""The names that a definition takes from around it."""
+"""Static analysis of the names that a definition binds and the free names that it reads."""
 
 from __future__ import annotations
 
@@ -11,23 +11,24 @@ from collections.abc import Iterator
 from typing import Final
 
 OF_EVERY_MODULE: Final = ("__name__", "__doc__", "__loader__", "__spec__", "__builtins__", "__annotations__")
-"""Names that Python gives a value of its own in each module."""
+"""The names that Python defines separately in every module."""
 
 _COMPREHENSION: Final = re.compile(r"<(listcomp|setcomp|dictcomp|genexpr)>\.(<locals>\.)?")
 
 
 @functools.lru_cache(maxsize=256)
 def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
-    """What a statement, or a function or class that it defines, reads as a global when it is made or runs.
+    """Return the global names that a statement reads, including those read by the functions and classes that it
+    defines.
 
-    ``annotations``: those of functions and variables count, too; else only what annotations of fields are compared with
-    by name (``ClassVar``).
+    If ``annotations`` is false, annotations are ignored, except for markers such as ``ClassVar`` that dataclasses
+    recognise by name.
     """
     future = ""
-    if not annotations:  # in the nodes they are strings, so what they name need not exist
+    if not annotations:  # annotations are strings on the nodes, so their names need not exist
         node = _WithoutAnnotations().visit(ast.parse(ast.unparse(node))).body[0]
         future = "from __future__ import annotations\n"
-    found: set[str] = set()
+    names: set[str] = set()
     try:
         scopes = [symtable.symtable(future + ast.unparse(node), "<statement>", "exec")]
     except SyntaxError:  # `await` at the top level
@@ -36,7 +37,7 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     while scopes:
         scope = scopes.pop()
         outermost = scope.get_type() == "module"
-        found.update(
+        names.update(
             name
             for name, symbol in ((symbol.get_name(), symbol) for symbol in scope.get_symbols())
             if (symbol.is_referenced() or name in counted) and (outermost or symbol.is_global())
@@ -44,34 +45,36 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
         scopes += scope.get_children()
     for part in ast.walk(node):
         if isinstance(part, ast.ClassDef):
-            found |= _outer_names(part)
-    return frozenset(found)
+            names |= _outer_names(part)
+    return frozenset(names)
 
 
 def _counted_in(node: ast.AST) -> set[str]:
-    """What ``count += 1`` reads and ``del count`` needs, although Python only calls it assigned."""
+    """Return the names in ``count += 1`` and ``del count``, which must exist although Python lists them only as
+    assigned.
+    """
     counted = [part.target for part in ast.walk(node) if isinstance(part, ast.AugAssign)]
     deleted = [part for part in ast.walk(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Del)]
     return {part.id for part in (*counted, *deleted) if isinstance(part, ast.Name)}
 
 
 def _outer_names(node: ast.ClassDef) -> set[str]:
-    """What a class reads from around it before it gives the same name to something of its own: ``size = size + 1``."""
-    found: set[str] = set()
+    """Return the outer names that a class body reads before it binds them itself, as in ``size = size + 1``."""
+    outer: set[str] = set()
     own = set(bound_in(ast.Module(node.body, [])))
     known: set[str] = set()
     for statement in statements(node, inside=False):
         parts = _head_of(statement)
         for part in parts:
-            found |= (names_read(part) | _counted_in(part)) & used_at_once(part) & own - known
+            outer |= (names_read(part) | _counted_in(part)) & used_at_once(part) & own - known
         known.update(*map(bound_in, parts))
         if isinstance(statement, ast.ExceptHandler) and statement.name:
             known.add(statement.name)
-    return found
+    return outer
 
 
 def _head_of(statement: ast.AST) -> list[ast.AST]:
-    """A statement without those inside of it, which come later; functions and classes as a whole."""
+    """Return the parts of a statement other than its nested statements. Functions and classes are returned whole."""
     if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
         return [statement]
     parts = [*ast.iter_child_nodes(statement)]
@@ -83,10 +86,10 @@ _SPECIAL: set[str] = {"ClassVar", "InitVar", "KW_ONLY", "typing", "dataclasses"}
 
 
 class _WithoutAnnotations(ast.NodeTransformer):
-    """Without those of variables. Where annotations are strings, ``symtable`` leaves out those of functions itself."""
+    """Strips variable annotations. ``symtable`` itself skips function annotations when they are strings."""
 
     def visit_Nonlocal(self, node: ast.Nonlocal) -> ast.AST:
-        return ast.Pass()  # the function around it may be missing
+        return ast.Pass()  # the enclosing function may be missing
 
     def visit_AnnAssign(self, node: ast.AnnAssign) -> ast.AST:
         self.generic_visit(node)
@@ -96,7 +99,7 @@ class _WithoutAnnotations(ast.NodeTransformer):
 
 
 def bound_in(node: ast.AST) -> Iterator[str]:
-    """The names that a statement defines in the scope where it stands."""
+    """Yield the names that a statement binds in its own scope."""
     if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
         yield node.name
         return
@@ -115,19 +118,19 @@ def bound_in(node: ast.AST) -> Iterator[str]:
 
 
 def names_read(node: ast.AST) -> set[str]:
-    """All names in an expression or statement, whatever scope they belong to."""
+    """Return all names that an expression or statement reads, in any scope."""
     return {part.id for part in ast.walk(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load)}
 
 
 def variables_of(function: ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda) -> frozenset[str]:
-    """Its arguments, and what it assigns."""
+    """Return the local variables of a function: its parameters and the names that it binds."""
     arguments = {part.arg for part in ast.walk(function.args) if isinstance(part, ast.arg)}
     body = function.body if isinstance(function.body, list) else [function.body]
     return frozenset(arguments.union(*map(bound_in, body)))
 
 
 def used_at_once(node: ast.AST) -> set[str]:
-    """Names that a statement needs while it runs: of a function, those in its decorators and defaults."""
+    """Return the names that a statement needs when it executes. For a function, only decorators and defaults count."""
     if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda):
         parts = [*getattr(node, "decorator_list", []), *node.args.defaults, *filter(None, node.args.kw_defaults)]
     else:
@@ -137,17 +140,20 @@ def used_at_once(node: ast.AST) -> set[str]:
 
 
 def statements(node: ast.AST, *, inside: bool = True) -> Iterator[ast.AST]:
-    """All statements in one, without looking into expressions. ``inside``: also those of functions and classes."""
+    """Yield all statements nested in ``node``.
+
+    If ``inside`` is false, skip the bodies of nested functions and classes.
+    """
     for name in ("body", "orelse", "finalbody", "handlers", "cases"):
-        found = getattr(node, name, ())
-        for inner in found if isinstance(found, list) else ():
+        children = getattr(node, name, ())
+        for inner in children if isinstance(children, list) else ():
             yield inner
             if inside or not isinstance(inner, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
                 yield from statements(inner, inside=inside)
 
 
 def codes_in(code: types.CodeType) -> Iterator[types.CodeType]:
-    """Compiled code, and that of the functions and classes which it defines."""
+    """Yield ``code`` and, recursively, the code objects of the functions and classes that it defines."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, types.CodeType):
@@ -155,18 +161,18 @@ def codes_in(code: types.CodeType) -> Iterator[types.CodeType]:
 
 
 def names_in(code: types.CodeType) -> Iterator[str]:
-    """Names of globals and attributes in compiled code, also in what it defines."""
+    """Yield the global and attribute names used by ``code`` and by its nested code objects."""
     for each in codes_in(code):
         yield from each.co_names
 
 
 def named_by(code: types.CodeType) -> str:
-    """The qualified name of a function in its text. Python 3.11 adds the comprehension that makes it."""
+    """Return the qualified name of a code object, without the comprehension scopes that Python 3.11 includes."""
     return _COMPREHENSION.sub("", code.co_qualname)
 
 
 def mangled(path: str) -> str:
-    """What Python calls an attribute of a class: ``Box.__size`` is private."""
+    """Apply Python's private name mangling to an attribute path: ``Box.__size`` becomes ``Box._Box__size``."""
     owner, _, name = path.rpartition(".")
     is_private = owner and name[:2] == "__" != name[-2:]
     return f"{owner}._{owner.rpartition('.')[2].lstrip('_')}{name}" if is_private else path

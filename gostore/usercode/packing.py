@@ -1,4 +1,4 @@
-"""Packs the user's own modules that a class imports, to travel behind its source (``shipped``)."""
+"""Bundle the user's own modules with the source of a class, in the format of :mod:`gostore.usercode.shipped`."""
 
 from __future__ import annotations
 
@@ -20,25 +20,28 @@ from gostore.usercode.shipped import Shipped, attached
 from gostore.usercode.texts import how_to_reload, module_text
 
 SIZE_MAX: Final = 512 * 1024
-"""Characters of all modules together. If they are larger, only those travel in which the program has changed something,
-and nodes import the files of the others."""
+"""The size limit, in characters, for bundling all modules.
+
+Above it, only the modules that the program has changed are bundled, and nodes import the others from their files.
+"""
 
 
 def with_modules(source: str, names: Iterable[str]) -> str:
-    """The source, followed by these modules and all that they import, with what the program has changed in them.
+    """Return ``source`` followed by the user's modules in ``names`` and their imports, including the program's changes.
 
-    The source itself ends with what definitions may have changed there once more, such as a list of all subclasses.
+    Statements are also appended to restore module values that executing the source's definitions may change a second
+    time, such as a registry of subclasses.
     """
     names = tuple(names)
     if (limit := sys.getrecursionlimit()) > RECURSION_LIMIT:
         source += RECURSION.format(limit)
-    found: dict[str, Shipped] = {}
+    bundle: dict[str, Shipped] = {}
     changed: set[str] = set()
     waiting = [name for name in (*names, *imported_in("", source, is_package=False)) if is_own(name)]
     named = assigned_by_program() if waiting else set()
     while waiting:
         name = waiting.pop()
-        if name in found or not is_own(name):
+        if name in bundle or not is_own(name):
             continue
         module = sys.modules[name]
         file, folder = getattr(module, "__file__", None) or "", next(iter(getattr(module, "__path__", ())), "")
@@ -50,63 +53,67 @@ def with_modules(source: str, names: Iterable[str]) -> str:
             text = known[0] + assigned
             waiting += used
             changed |= {name} if assigned else set()
-        found[name] = Shipped(name, file, folder, text)
+        bundle[name] = Shipped(name, file, folder, text)
         waiting += imported_in(name, text, is_package=folder != "")
-    sent = changed if sum(len(module.text) for module in found.values()) > SIZE_MAX else found
-    return attached(source, (found[name] for name in sorted(sent)))
+    sent = changed if sum(len(module.text) for module in bundle.values()) > SIZE_MAX else bundle
+    return attached(source, (bundle[name] for name in sorted(sent)))
 
 
 def _given_again(module: str, values: Mapping[str, Any]) -> Iterator[str]:
-    """Statements, which released versions run as well."""
+    """Yield statements that restore a module's literal collections and integers. Earlier releases can run them too."""
     for path, value in values.items():
-        place = f"__import__({module!r}, fromlist=['']).{mangled(path)}"
+        target = f"__import__({module!r}, fromlist=['']).{mangled(path)}"
         if type(value) in FILLED and is_plain(value):
-            yield f"{place}.clear(); {place}.{FILLED[type(value)]}({written(value)})\n"
+            yield f"{target}.clear(); {target}.{FILLED[type(value)]}({written(value)})\n"
         elif type(value) is int:
-            yield f"{place} = {value}\n"
+            yield f"{target} = {value}\n"
 
 
 def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str, list[str]]:
-    """Statements that repeat what the program has changed in a module, and the modules that these import.
+    """Return statements that repeat the program's changes to a module, and the modules that these statements import.
 
-    ``named``: what an assignment names. The others were changed where they are, and other names may mean them, too.
+    ``named`` holds the explicitly assigned attributes. Other collections in ``values`` were mutated in place and may
+    have aliases, so they are refilled rather than rebound.
     """
     lines, modules = [""], list[str]()
     for path, value in {**values, **named}.items():
-        place = mangled(path)
+        target = mangled(path)
         if value is NOTHING:
-            lines += [f"globals().pop({place!r}, None)"] if "." not in place else []
+            lines += [f"globals().pop({target!r}, None)"] if "." not in target else []
         elif is_plain(value):
-            made = written(value)
+            literal = written(value)
             changed = type(value) in (list, dict, set) and path not in named
-            lines.append(f"{place} = {reference_to(refilled)}({place}, {made})" if changed else f"{place} = {made}")
+            lines.append(
+                f"{target} = {loader}.{refilled.__name__}({target}, {literal})" if changed else f"{target} = {literal}"
+            )
         elif path in named or isinstance(value, type | types.FunctionType):
             try:
                 expression, used = source_of_value(value, path.rpartition(".")[2])
                 modules += used
-            except PolicyError as error:  # a simulation in this process has the value itself
+            except PolicyError as error:  # a simulation in this process can still use the value itself
                 if not callable(value):
                     continue
                 expression = f"lambda *_, **__: (_ for _ in ()).throw(RuntimeError({str(error)!r}))"
-            lines.append(f"{place} = {expression}")
+            lines.append(f"{target} = {expression}")
     return "\n".join(lines) if len(lines) > 1 else "", modules
 
 
 @functools.lru_cache(maxsize=500)
 def imported_in(name: str, text: str, *, is_package: bool) -> tuple[str, ...]:
-    """Names of all modules that a module may import, and of what it may take from them.
+    """Return the dotted names of everything that a module's source may import, including parent packages.
 
-    ``name``: empty for a text of several modules, whose relative imports are left out.
+    ``name`` is the module's name. It is empty for source combined from several modules, whose relative imports are
+    skipped.
     """
-    found: dict[str, None] = {}
+    imports: dict[str, None] = {}
     package = name if is_package else name.rpartition(".")[0]
     for node in statements(ast.parse(text)):
         if isinstance(node, ast.Import):
-            found.update(dict.fromkeys(alias.name for alias in node.names))
+            imports.update(dict.fromkeys(alias.name for alias in node.names))
         elif isinstance(node, ast.ImportFrom) and (package or not node.level):
             base = node.module or ""
             if node.level:
                 base = importlib.util.resolve_name("." * node.level + base, package)
-            found.update(dict.fromkeys([base, *(f"{base}.{alias.name}" for alias in node.names)]))
-    parents = [name.rpartition(".")[0] for name in (name, *found)]
-    return tuple(filter(None, (*found, *parents)))
+            imports.update(dict.fromkeys([base, *(f"{base}.{alias.name}" for alias in node.names)]))
+    parents = [name.rpartition(".")[0] for name in (name, *imports)]
+    return tuple(filter(None, (*imports, *parents)))

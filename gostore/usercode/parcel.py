@@ -1,7 +1,7 @@
-"""A function of the user's for another process, with all that it uses.
+"""Serialize a user's function with all its dependencies, to run it in another process.
 
-What a notebook or script defines travels by value, and the user's own modules as texts. With them go the texts that
-classes were made from: the other process may start a cluster with such a class, and must find what it consists of.
+Definitions from a notebook or script are pickled by value, and the user's own modules are sent as source. The source of
+classes is included too, because the other process may start a cluster with such a class and must then capture it.
 """
 
 from __future__ import annotations
@@ -37,15 +37,19 @@ from gostore.usercode.texts import Definition, definition_of, made_from, texts_t
 
 @dataclass(frozen=True, slots=True)
 class Parcel:
-    """``function``: pickled, with what only the making of its classes needs. ``cells``: file name -> lines."""
+    """A serialized function with the source code that it needs in another process.
+
+    ``function`` is the pickled function, together with the values that only the definitions of its classes use.
+    ``cells`` maps file names to source lines. ``modules`` is the bundle of the user's own modules.
+    """
 
     function: bytes
     cells: dict[str, list[str]]
     modules: str
 
     def open(self) -> Callable[..., Any]:
-        """The function. Raises whatever its modules raise."""
-        # A main module that holds nothing but what the user's had; names of a worker's own must not be found.
+        """Install the bundled modules and return the unpickled function. Exceptions raised by the modules propagate."""
+        # Use a fresh `__main__`, so that user code sees only the user's names and none of the worker's.
         main = sys.modules["__main__"] = types.ModuleType("__main__")
         for name, lines in self.cells.items():
             linecache.cache[name] = (sum(map(len, lines)), None, lines, name)
@@ -53,13 +57,16 @@ class Parcel:
         function, around, names = pickle.loads(self.function)  # noqa: S301 - from our own parent
         exec(self.modules, {})
         vars(main).update(around)
-        for cls, name, text in names:  # it comes without, if a function has made it
+        for cls, name, text in names:  # a class defined in a function loses its qualified name
             cls.__qualname__, made_from[cls] = name, text
         return function  # type: ignore[no-any-return]
 
 
 def packed(function: Callable[..., Any], used: Collection[Any], cells: dict[str, list[str]]) -> Parcel:
-    """``used``: all functions, classes and modules that it uses. Raises :class:`BadRequest` for what cannot go."""
+    """Serialize ``function`` into a :class:`Parcel`. ``used`` lists the functions, classes and modules that it uses.
+
+    Raises :class:`BadRequest` if a dependency cannot be serialized.
+    """
     around: dict[str, Any] = {}
     names: list[tuple[type, str, str]] = []
     homes: dict[str, None] = {}
@@ -83,7 +90,7 @@ def packed(function: Callable[..., Any], used: Collection[Any], cells: dict[str,
                 cells = _as_cell(moment[1]) | cells
             if name not in running and name not in around and _can_travel(value):
                 around[name] = value
-            if _is_own(value) and id(value) not in seen:  # a decorator, which the running code does not have
+            if _is_own(value) and id(value) not in seen:  # such as a decorator, which the bytecode does not mention
                 seen.add(id(value))
                 waiting.append(value)
     try:
@@ -94,7 +101,7 @@ def packed(function: Callable[..., Any], used: Collection[Any], cells: dict[str,
 
 
 def _at_fault(used: Collection[Any]) -> str:
-    """Which of the variables that functions and classes use cannot go; empty if it is none of them."""
+    """Return an error message that names a variable which cannot be pickled, or an empty string if there is none."""
     for function in (function for thing in used for function in functions_of(thing)):
         scope = scope_of(function)
         for name in sorted({*names_in(function.__code__), *function.__code__.co_freevars} & scope.keys()):
@@ -125,7 +132,7 @@ def _can_travel(value: Any) -> bool:
 
 
 def pickled(value: Any, what: str) -> bytes:
-    """Raises :class:`BadRequest` that says why ``what`` cannot travel."""
+    """Pickle ``value`` with cloudpickle. On failure, raise :class:`BadRequest`, calling the value ``what``."""
     try:
         import cloudpickle
     except ImportError:
@@ -135,7 +142,7 @@ def pickled(value: Any, what: str) -> bytes:
     cells: dict[int, types.CellType] = {}
 
     class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
-        # cloudpickle forgets which cell code came from; errors name its lines, and classes are found by it.
+        # cloudpickle loses the cell that code came from, which tracebacks and source lookup both need.
         dispatch_table: ClassVar = collections.ChainMap(
             {
                 types.CodeType: lambda code: (marshal.loads, (marshal.dumps(code),)),
@@ -154,14 +161,14 @@ def pickled(value: Any, what: str) -> bytes:
 
         def reducer_override(self, value: Any) -> Any:
             if isinstance(value, types.ModuleType) and type(value) is not types.ModuleType:
-                return importlib.import_module, (value.__name__,)  # a package that can be called, as `gs.check`
-            found = super().reducer_override(value)
-            if found is NotImplemented and isinstance(type(value).__init__, types.FunctionType):
+                return importlib.import_module, (value.__name__,)  # a callable package, such as `gs.check`
+            reduced = super().reducer_override(value)
+            if reduced is NotImplemented and isinstance(type(value).__init__, types.FunctionType):
                 return _reduce_object(value)
-            if not isinstance(found, tuple) or len(found) == 2:  # `type(None)`
-                return found
-            make, args, *rest = found
-            if isinstance(value, types.FunctionType) and value.__closure__:  # functions may have a variable in common
+            if not isinstance(reduced, tuple) or len(reduced) == 2:  # `type(None)`
+                return reduced
+            make, args, *rest = reduced
+            if isinstance(value, types.FunctionType) and value.__closure__:  # closures may share a cell
                 shared = (
                     cells.setdefault(id(cell), new) for cell, new in zip(value.__closure__, args[-1], strict=True)
                 )
@@ -181,27 +188,27 @@ def pickled(value: Any, what: str) -> bytes:
 
 
 def _reduce_object(value: Any) -> Any:
-    """An object of a class with an ``__init__`` of its own."""
+    """Return the pickle reduction for an instance of a built-in type's subclass that has its own ``__init__``."""
     reduced = value.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
     base = base_with_arguments(value, reduced[0])
     return NotImplemented if base is None else (_object, (type(value), base, *reduced[1]), *reduced[2:])
 
 
 def _object(cls: Any, base: Any, *args: Any) -> Any:
-    made = cls.__new__(cls, *args)
-    base.__init__(made, *args)
-    return made
+    instance = cls.__new__(cls, *args)
+    base.__init__(instance, *args)
+    return instance
 
 
 def _alias(name: str, parameters: list[str], held: list[Any]) -> Any:
-    """``type NAME = ...``, which may hold itself."""
+    """Recreate the type alias ``type NAME = ...``, which may be recursive."""
     names = {"held": held}
     exec(f"type {name}{parameters or ''} = held[0]".replace("'", ""), names)
     return names[name]
 
 
 def _class(make: Callable[..., type], args: tuple[Any, ...]) -> type:
-    """A class without what its bases and its metaclass do with new ones: that was done where it comes from."""
+    """Recreate a class without the user's ``__init_subclass__`` and metaclass hooks, which ran in the sender."""
     bases = next(each for each in args if isinstance(each, tuple))
     above = dict.fromkeys(cls for base in bases for cls in getattr(base, "__mro__", ()) if _is_sent(cls))
     hooks = {cls: vars(cls)["__init_subclass__"] for cls in above if "__init_subclass__" in vars(cls)}
@@ -218,20 +225,20 @@ def _class(make: Callable[..., type], args: tuple[Any, ...]) -> type:
 
 
 def _is_sent(cls: type) -> bool:
-    """Whether a class was made by :func:`_class`."""
+    """Return whether a class was recreated by :func:`_class` rather than imported."""
     return getattr(sys.modules.get(cls.__module__), cls.__name__, None) is not cls
 
 
 def _fill_enum(cls: Any, state: tuple[Callable[..., None], Any, dict[str, dict[str, Any]]]) -> None:
-    """``state``: how and with what, and the attributes that its members have."""
+    """Restore a pickled enum. ``state`` holds cloudpickle's state setter, its argument, and the members' attributes."""
     fill, attributes, held = state
     fill(cls, attributes)
-    for name in held.keys() & cls.__members__.keys():  # cloudpickle leaves out flags that combine others
+    for name in held.keys() & cls.__members__.keys():  # cloudpickle omits combinations of flags
         vars(cls[name]).update(held[name])
 
 
 def _reduce_cached(function: Any) -> str | tuple[Any, ...]:
-    """What ``functools.cache`` has made, which is otherwise sent by its name."""
+    """Reduce a ``functools.cache`` wrapper by value if it cannot be imported; by default it is pickled by name."""
     home: Any = sys.modules.get(function.__module__)
     if function.__module__ != "__main__" and id(getattr(home, function.__name__, None)) == id(function):
         return str(function.__name__)
@@ -244,7 +251,7 @@ def _cached(function: Callable[..., Any], size: int | None, typed: bool) -> Any:
 
 
 def _property(function: Callable[..., Any], name: str | None) -> Any:
-    """A ``functools.cached_property``, which has a lock in Python 3.11."""
-    found: Any = functools.cached_property(function)
-    found.attrname = name
-    return found
+    """Recreate a ``functools.cached_property``, which cannot be pickled in Python 3.11 because it holds a lock."""
+    descriptor: Any = functools.cached_property(function)
+    descriptor.attrname = name
+    return descriptor

@@ -1,4 +1,4 @@
-"""Where the values stand that a source has defined, so that two names for one list still mean one list on a node."""
+"""Preserve aliasing in generated source, so that two names for one list still refer to one list on a node."""
 
 from __future__ import annotations
 
@@ -14,58 +14,64 @@ _FIXED: Final = (*ATOMS, tuple, frozenset, enum.Enum, type, types.FunctionType, 
 
 
 class Expression(NamedTuple):
-    """``text``: an expression for a value. ``is_late``: it is defined only after the classes that are being defined."""
+    """A source expression, ``text``, that refers to a value which the generated source already defines.
+
+    ``is_late`` means that the expression is valid only after the classes currently being defined.
+    """
 
     text: str
     is_late: bool
 
 
 class Places:
-    """Those of one source."""
+    """Records, for one generated source, the expression that refers to each mutable value defined so far."""
 
     def __init__(self) -> None:
         self._known: dict[int, Expression] = {}
-        """By the identity of the value, which can change."""
+        """Maps the ``id`` of each mutable value to the expression that refers to it."""
 
     def note(self, value: Any, text: str, *, is_late: bool, is_late_inside: bool) -> None:
-        """From now on, ``text`` gives this value. ``is_late_inside``: for what it holds."""
-        place = Expression(text, is_late)
-        if _can_change(value) and self._known.setdefault(id(value), place) is not place:
+        """Record that the expression ``text`` refers to ``value``, and record expressions for the values inside it.
+
+        ``is_late`` applies to the value itself and ``is_late_inside`` to its contents; see :class:`Expression`.
+        """
+        expression = Expression(text, is_late)
+        if _can_change(value) and self._known.setdefault(id(value), expression) is not expression:
             return
         for (before, after), each in _parts_of(value):
             if after:
                 self.note(each, f"{before}{text}{after}", is_late=is_late_inside, is_late_inside=is_late_inside)
 
     def find(self, value: Any) -> Expression | None:
-        """Where a value is already."""
+        """Return the expression recorded for ``value``, or None if there is none."""
         return self._known.get(id(value))
 
     def holds(self, value: Any) -> bool:
-        """Whether a value holds one that is there already. One that contains itself is taken as a whole."""
+        """Return whether ``value`` contains an already recorded value. A cyclic value is treated as having no parts."""
         parts = _all_parts_of(value) if self._known else ()
         return any(id(part) in self._known for part in parts if part is not value)
 
     def repeated_in(self, value: Any) -> list[Any]:
-        """What stands more than once in a value and is nowhere yet, the innermost first."""
+        """Return the unrecorded mutable objects that occur more than once in ``value``, innermost first."""
         counts: dict[int, int] = {}
         parts = _all_parts_of(value, counts)
         return [part for part in parts if counts[id(part)] > 1 and id(part) not in self._known]
 
 
 def _all_parts_of(value: Any, counts: dict[int, int] | None = None) -> list[Any]:
-    """A value and all in it that can change, once each, the innermost first; nothing if it contains itself.
+    """Return the mutable objects in ``value``, including itself, once each and innermost first; none if it is cyclic.
 
-    ``counts``: gets how often each stands there, by identity.
+    ``counts`` receives the number of occurrences of each object, by ``id``.
     """
     counts = {} if counts is None else counts
-    found: list[Any] = []
+    mutable_parts: list[Any] = []
     open_: set[int] = set()
     waiting: list[tuple[Any, bool]] = [(value, False)]
     while waiting:
         part, is_done = waiting.pop()
         if is_done:
             open_.discard(id(part))
-            found += [part] if _can_change(part) else []
+            mutable_parts += [part] if _can_change(part) else []
             continue
         if id(part) in open_:
             return []
@@ -76,7 +82,7 @@ def _all_parts_of(value: Any, counts: dict[int, int] | None = None) -> list[Any]
         open_.add(id(part))
         waiting.append((part, True))
         waiting += [(each, False) for _, each in _parts_of(part)]
-    return found
+    return mutable_parts
 
 
 def _can_change(value: object) -> bool:
@@ -84,9 +90,10 @@ def _can_change(value: object) -> bool:
 
 
 def _parts_of(value: Any) -> Iterable[tuple[tuple[str, str], Any]]:
-    """What a value holds, but for numbers, texts and the like.
+    """Return the items or attributes of a value, omitting scalar items of collections.
 
-    With each comes the text that goes before and after the value's own place; empty: it has none.
+    Each is paired with the (prefix, suffix) that turns an expression for the value into one for the part. Both are
+    empty if the part cannot be addressed, like a member of a set.
     """
     if isinstance(value, list | tuple | collections.deque):
         return [(("", f"[{index}]"), each) for index, each in enumerate(value) if type(each) not in ATOMS]
@@ -103,7 +110,9 @@ def _parts_of(value: Any) -> Iterable[tuple[tuple[str, str], Any]]:
 
 
 def _attributes_of(value: Any) -> dict[str, Any]:
-    """Those of an object that is made again by giving it its attributes."""
+    """Return the attributes of an object that pickle restores by setting them, or an empty dictionary for other
+    objects.
+    """
     kind = type(value)
     if kind is types.SimpleNamespace:
         return dict(vars(value))

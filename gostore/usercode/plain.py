@@ -1,4 +1,4 @@
-"""Values that can be written down as Python text."""
+"""Helpers for *plain* values: built-in scalars and collections of them, which can be written as Python literals."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ _COLLECTIONS: Final = (list, tuple, set, frozenset)
 ATOMS: Final = (bool, int, float, complex, str, bytes, type(None), type(Ellipsis))
 
 NOTHING: Final = object()
-"""For a value that there is not, or that a text does not tell."""
+"""A sentinel for a value that is missing or deleted, or that cannot be determined from the source."""
 
 
 RECURSION: Final = "(lambda sys: sys.setrecursionlimit(max({}, sys.getrecursionlimit())))(__import__('sys'))\n"
-"""A line for a program that has allowed deeper recursion than :data:`RECURSION_LIMIT`, which is Python's own."""
+"""A source template that raises the recursion limit, for a program that has set it above Python's default."""
 
 RECURSION_LIMIT: Final = 1000
 
 
 def is_plain(value: object) -> bool:
-    """Whether a value can be written down as Python text."""
+    """Return whether a value has only built-in scalars and collections, so that it can be written as a literal."""
     if isinstance(value, dict):
         return type(value) is dict and all(is_plain(key) and is_plain(item) for key, item in value.items())
     if isinstance(value, list | tuple | set | frozenset):
@@ -29,14 +29,14 @@ def is_plain(value: object) -> bool:
 
 
 def is_fixed(value: object) -> bool:
-    """Whether nothing in a value can change."""
+    """Return whether a value is deeply immutable: a scalar, an enum member, or a tuple or frozen set of these."""
     if isinstance(value, tuple | frozenset):
         return all(map(is_fixed, value))
     return type(value) in ATOMS or isinstance(value, enum.Enum)
 
 
 def written(value: Any) -> str:
-    """The Python text of a plain value."""
+    """Return a Python expression for a plain value."""
     kind = type(value)
     if kind is float:
         return repr(value) if math.isfinite(value) else f"float({str(value)!r})"
@@ -48,13 +48,13 @@ def written(value: Any) -> str:
         return f"({', '.join(map(written, value))},)" if value else "()"
     if kind is list:
         return f"[{', '.join(map(written, value))}]"
-    if kind in (set, frozenset):  # their order differs between processes, and the text must not
+    if kind in (set, frozenset):  # sort, because set order differs between processes
         return f"{kind.__name__}([{', '.join(sorted(map(written, value)))}])"
     return repr(value)
 
 
 def same_value(one: object, other: object) -> bool:
-    """Equality of plain values that tells 1 from 1.0 and from True."""
+    """Return whether two plain values are equal and of the same types, so that 1, 1.0 and True all differ."""
     if type(one) is not type(other):
         return False
     if isinstance(one, list | tuple) and isinstance(other, list | tuple):
@@ -65,7 +65,11 @@ def same_value(one: object, other: object) -> bool:
 
 
 def refilled(old: Any, new: Any) -> Any:
-    """``new``, in the list, dictionary or set that was there: other names may mean it, too."""
+    """Replace the contents of the collection ``old`` with those of ``new`` and return it, so that aliases see the
+    change.
+
+    Returns ``new`` if the types differ.
+    """
     if type(old) is not type(new):
         return new
     old.clear()

@@ -1,8 +1,8 @@
-"""The user's own modules that a class imports. Their texts travel behind its source, in comments.
+"""The format and importer of module bundles: the user's own modules, appended to a class's source as comments.
 
-A process that has these modules already, such as the user's own program, keeps them. Any other imports them from these
-texts, and finds what the program had when it sent the class: a file may have been edited since, or be on another
-machine. A released version reads only comments, and imports the files.
+A process that has already imported these modules, such as the user's own program, keeps them. Any other process imports
+them from the bundle, and so sees them as the program had them when it sent the class. The files themselves may have
+been edited since, or may be on another machine. Earlier releases ignore the comments and import the files.
 """
 
 from __future__ import annotations
@@ -23,7 +23,10 @@ _LINE: Final = "#|"
 
 @dataclass(frozen=True, slots=True)
 class Shipped:
-    """A module. ``folder``: its directory when it is a package, else empty."""
+    """One module in a bundle, with its source ``text``.
+
+    ``folder`` is its directory if it is a package, otherwise empty.
+    """
 
     name: str
     file: str
@@ -32,7 +35,7 @@ class Shipped:
 
 
 def attached(source: str, modules: Iterable[Shipped]) -> str:
-    """The source with these modules behind it."""
+    """Return ``source`` with ``modules`` appended as comments."""
     parts = "".join(map(_written, modules))
     return f"{source}{_BEGIN}{parts}" if parts else source
 
@@ -43,7 +46,7 @@ def _written(module: Shipped) -> str:
 
 
 def read(source: str) -> Iterator[Shipped]:
-    """The modules behind a source."""
+    """Yield the modules that are bundled with ``source``."""
     head: tuple[str, str, str] | None = None
     lines: list[str] = []
     for line in (*source.rpartition(_BEGIN)[2].split("\n"), "#: ()") if _BEGIN in source else ():
@@ -56,7 +59,7 @@ def read(source: str) -> Iterator[Shipped]:
 
 
 class _Finder:
-    """Finds the modules that have arrived, for ``import``, and loads them."""
+    """The import finder and loader for the bundled modules that this process has received."""
 
     def __init__(self) -> None:
         self.arrived: dict[str, Shipped] = {}
@@ -66,14 +69,14 @@ class _Finder:
         if module is None:
             return None
         inside, loader = [module.folder] if module.folder else None, cast("Any", self)
-        if not module.file:  # a folder without __init__.py
+        if not module.file:  # a namespace package, without __init__.py
             return importlib.util.spec_from_loader(name, loader, is_package=True)
         return importlib.util.spec_from_file_location(
             name, module.file, loader=loader, submodule_search_locations=inside
         )
 
     def create_module(self, spec: ModuleSpec) -> None:
-        """As Python does."""
+        """Return None to request Python's default module creation."""
 
     def get_source(self, name: str) -> str:
         return self.arrived[name].text
@@ -87,12 +90,12 @@ _finder: Final = _Finder()
 
 
 def is_shipped(file: str) -> bool:
-    """Whether the text of a file has arrived with a class."""
+    """Return whether the source of ``file`` was received in a bundle."""
     return any(module.file == file for module in _finder.arrived.values())
 
 
 def install(source: str) -> None:
-    """Make the modules behind a source importable. What this process has from elsewhere stays."""
+    """Make the modules bundled with ``source`` importable. Modules already imported from elsewhere are kept."""
     for module in read(source):
         known = _finder.arrived.get(module.name)
         if module == known or (known is None and module.name in sys.modules):

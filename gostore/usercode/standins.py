@@ -1,4 +1,4 @@
-"""Modules and classes that take the place of Python's own in a node's code, and differ from them in a few names."""
+"""Proxy modules and classes that replace standard ones in a node's code and override a few of their names."""
 
 from __future__ import annotations
 
@@ -7,23 +7,23 @@ from typing import Any, Final
 
 
 class StandIn(ModuleType):
-    """A module with some names of its own; all others are those of the original."""
+    """A proxy module that overrides some names and delegates all others to the original module."""
 
     def __init__(self, original: ModuleType, **own: Any) -> None:
         super().__init__(original.__name__, original.__doc__)
         vars(self).update(own, _original=original)
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(vars(self)["_original"], name)
-        vars(self)[name] = found  # found at once the next time
-        return found
+        attribute = getattr(vars(self)["_original"], name)
+        vars(self)[name] = attribute  # cache it for the next lookup
+        return attribute
 
     def __dir__(self) -> list[str]:
         return dir(vars(self)["_original"])
 
     @property
     def __all__(self) -> list[str]:
-        """For ``from ... import *``."""
+        """The public names of the original module, for ``from ... import *``."""
         original = vars(self)["_original"]
         return list(getattr(original, "__all__", [name for name in dir(original) if name[0] != "_"]))
 
@@ -32,9 +32,10 @@ _OF: Final = "_twin_of"
 
 
 class Twin(type):
-    """The type of a class that takes the place of its only base: ``class Date(date, metaclass=Twin, of=date)``.
+    """The metaclass of a proxy class that replaces its only base: ``class Date(date, metaclass=Twin, of=date)``.
 
-    Objects of the original, which other modules make, are instances of the twin, too, and both classes are equal.
+    Instances of the original class, which other modules create, count as instances of the proxy. The two classes also
+    compare equal.
     """
 
     def __new__(cls, name: str, bases: tuple[type, ...], scope: dict[str, Any], *, of: type | None = None) -> Any:
@@ -60,5 +61,5 @@ class Twin(type):
 
 
 def original(cls: Any) -> Any:
-    """What a twin takes the place of; any other value itself."""
+    """Return the class that the proxy class ``cls`` replaces, or ``cls`` itself if it is not a proxy."""
     return vars(cls).get(_OF, cls) if isinstance(cls, Twin) else cls

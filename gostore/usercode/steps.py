@@ -1,9 +1,9 @@
-"""Counts the work of the user's code, so that an endless loop ends at the same step on every machine.
+"""A deterministic step limit for user code, which stops an infinite loop at the same step on every machine.
 
-A call of ``__step__`` is put at the head of every loop, function and comprehension before the code is compiled. An
-``except`` costs as many more as there were errors before the one that it catches: Python looks through them all. What
-runs inside of C takes no steps. Iterators that may have no end there count their values instead; ``sum(range(10**12))``
-and ``max(itertools.count())`` are single calls that nothing could interrupt.
+Before compilation, a call to ``__step__`` is inserted at the start of every loop body, function and comprehension. An
+``except`` clause costs additional steps for each exception in the ``__context__`` chain, because Python walks that
+whole chain. C code takes no steps, so :mod:`gostore.usercode.iterators` counts the values of iterators that may be
+infinite: ``sum(range(10**12))`` and ``max(itertools.count())`` are single calls that nothing could interrupt.
 """
 
 from __future__ import annotations
@@ -17,30 +17,31 @@ from typing import Any, Final
 from gostore.usercode.iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
 
 STEPS_MAX: Final = 2_000_000
-"""Turns of loops and calls of functions in one callback, about half a second of work."""
+"""The number of loop iterations and function calls allowed in one callback, about half a second of work."""
 
 CAUGHT_STEPS: Final = 10
-"""What an error that is caught costs at least."""
+"""The minimum number of steps charged for catching an exception."""
 
 _STEPS: Final = b"\1" * STEPS_MAX
 
 CALLBACKS: Final = itertools.count()
-"""Goes on with each callback that begins in this process."""
+"""A counter that advances each time a callback starts in this process."""
 
 
 class Steps:
-    """Those that some code may take. ``names``: what it must find among its builtins, the same for as long as it lives.
+    """A step budget for user code, refilled before each callback.
 
-    A step is one call inside of C, with no look at a clock and no arithmetic.
+    ``names`` holds the builtins that the instrumented code needs; they stay the same for the lifetime of this object.
+    Counting a step costs one C call, with no clock read and no arithmetic.
     """
 
     _count: Callable[[], int]
-    """How many are left of those of the running callback."""
+    """Returns the number of steps that the running callback has left."""
     _begin_again: Callable[[int], None]
 
     def __init__(self) -> None:
         self._again = False
-        # All of C, as Python allows no call where a recursion is too deep: a generator would end there for ever.
+        # Use only C iterators. At the recursion limit Python rejects calls, which would end a generator permanently.
         self._parts: list[Iterator[Any]] = []
         self._left = self._more()
         self.names: Final[dict[str, Any]] = {
@@ -49,7 +50,7 @@ class Steps:
         }  # fmt: skip
 
     def _more(self) -> Any:
-        """The steps of one callback; what follows the last one is :meth:`_end`."""
+        """Append and return an iterator over one callback's steps. :meth:`_end` is called when it runs out."""
         left: Any = iter(_STEPS)
         self._parts += left, iter(self._end, None)
         self._count, self._begin_again = left.__length_hint__, left.__setstate__
@@ -60,24 +61,24 @@ class Steps:
             raise EndlessLoop(ENDLESS)
 
     def allow(self) -> None:
-        """A callback begins: it may take :data:`STEPS_MAX` steps."""
+        """Reset the budget to :data:`STEPS_MAX` steps at the start of a callback."""
         next(CALLBACKS)
         if not self._count():
             self._left = self._more()
             self._again = True
-            self.names["__step__"]()  # the first of the new ones
+            self.names["__step__"]()  # advance to the new iterator
             self._again = False
         self._begin_again(0)
 
     @property
     def exhausted(self) -> bool:
-        """Whether the running callback has taken all its steps."""
+        """Whether the running callback has used up its step budget."""
         return self._count() == 0
 
     def _caught(self) -> None:
-        """An error was caught, which takes longer than a step, and the longer the more errors led to it."""
+        """Charge for a caught exception, which is slower than a step and gets slower as its context chain grows."""
         error = sys.exception()
-        count = CAUGHT_STEPS if error is not None else 0  # `finally` may have nothing to do with errors
+        count = CAUGHT_STEPS if error is not None else 0  # `finally` also runs without an exception
         while error is not None:
             count, error = count + 1, error.__context__
         next(itertools.islice(self._left, count, count), None)
@@ -86,20 +87,22 @@ class Steps:
 UNCOUNTED: Final[dict[str, Any]] = {
     "__step__": itertools.repeat(1).__next__, "__caught__": lambda: None, "__range__": bounded_range,
 }  # fmt: skip
-"""The same names for code that may take any number of steps."""
+"""Versions of the step-counting builtins that impose no step limit."""
 
 
 def counted(tree: ast.Module) -> ast.Module:
-    """The code with its steps."""
+    """Instrument the syntax tree with step-counting calls, and return it."""
     return _Counted().visit(tree)  # type: ignore[no-any-return]
 
 
 class _Counted(ast.NodeTransformer):
+    """Inserts step-counting calls into loops, functions, comprehensions and exception handlers."""
+
     def _begin(self, node: Any, name: str = "__step__") -> Any:
         self.generic_visit(node)
         first = node.body[0]
         call = ast.copy_location(ast.Expr(_call(first, name)), first)
-        # A docstring stays the first.
+        # A docstring must remain the first statement.
         docstring = isinstance(first, ast.Expr) and isinstance(first.value, ast.Constant)
         node.body.insert(1 if docstring else 0, call)
         return node

@@ -1,8 +1,8 @@
-"""What the code of a node finds where a program finds its machine.
+"""The environment in which a node's code runs, with replacements for ``print``, ``random`` and the clocks.
 
-``print`` is a note in the diagram, ``random`` the node's own generator, and what a node must not touch (files, sockets,
-threads, the keyboard) is an error that says what to use instead. This protects a notebook from mistakes; it is no wall
-against an attacker (a grader needs a process of its own).
+``print`` adds a note to the diagram, and ``random`` uses the node's own generator. Using files, sockets, threads or the
+keyboard raises an error that names the alternative. This protects a notebook from mistakes, but it is not a security
+boundary: a grader needs a separate process.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _REFUSED_NAMES: Final = {
     "help": "help() waits for the keyboard; call it in a cell",
 }
 
-_OUTSIDE: Final = "a node reaches the world by me.send, me.timer and me.save only"
+_OUTSIDE: Final = "a node may act only through me.send, me.timer and me.save"
 _REFUSED_MODULES: Final = {
     **dict.fromkeys(("threading", "_thread", "concurrent", "multiprocessing", "asyncio", "sched"),
                     "callbacks run one at a time and must return: use me.timer(name, seconds)"),
@@ -39,13 +39,14 @@ _REFUSED_MODULES: Final = {
 
 
 class Refused(RuntimeError):
-    """A protocol reached for something outside of its node."""
+    """A protocol tried to use something that nodes may not use, such as a file, a socket or a thread."""
 
 
 class Outside:
-    """What the code of one node finds where a program finds its machine.
+    """The restricted builtins and replacement modules that one protocol node's code runs with.
 
-    ``note`` takes what it prints. ``clock``: the node's clocks, or a function that returns the seconds of its only one.
+    ``note`` receives the text that the code prints. ``clock`` is the node's :class:`Clock`, or a function that returns
+    its virtual time in seconds.
     """
 
     def __init__(self, rng: Rng, note: Callable[[str], None], clock: Callable[[], float] = float) -> None:
@@ -53,17 +54,17 @@ class Outside:
         self._rng = rng
         self.clock = Clock.of(clock)
         self.is_loading = False
-        """Whether its class is being made. Until that is there, the node's clocks show the cluster's start."""
+        """Whether the node's class is being loaded. During loading, virtual clocks read the cluster's start time."""
         self._given: dict[str, Any] = {}
         self.steps = Steps()
         self.modules = OwnModules(self._give, self._print, self._counted())
 
     def _counted(self) -> Mapping[str, Any]:
-        """What counts the work of the user's own modules."""
+        """Return the step-counting builtins for the user's own modules."""
         return self.steps.names
 
     def builtins(self) -> dict[str, Any]:
-        """For the globals of the node's module."""
+        """Return the builtins for the module in which the node's class is loaded."""
         own = {**self.steps.names, **_REFUSING, "print": self._print, "__import__": self._import}
         return vars(builtins) | own | self._virtual()
 
@@ -71,7 +72,7 @@ class Outside:
         return {VIRTUAL: True} if self.clock.steady_s is not None else {}
 
     def sleep(self, seconds: float) -> None:
-        """``time.sleep``."""
+        """Replace ``time.sleep`` by raising :class:`Refused`, because a callback must not block."""
         raise Refused("time.sleep(): it would stop the whole node: use me.timer(name, seconds)")
 
     def _print(self, *values: object, sep: str | None = " ", end: str | None = "\n", **_: Any) -> None:
@@ -84,7 +85,7 @@ class Outside:
         return self.modules.find(name, globals, locals, fromlist, level)
 
     def _give(self, name: str) -> Any:
-        """What the node finds instead of one of the modules :data:`~gostore.usercode.modules.GIVEN`."""
+        """Return the node's cached replacement for one of the modules in :data:`~gostore.usercode.modules.GIVEN`."""
         if name not in self._given:
             self._given[name] = self._make(name)
         return self._given[name]
@@ -93,12 +94,12 @@ class Outside:
         wall_s, steady_s, begun_s = self.clock.wall_s, self.clock.steady_s, self.clock.begun_s
         if steady_s is None:
             return self.clock
-        # Times that are read beside the class are thus the same on all nodes, and after a restart.
+        # Freeze the clocks during loading, so that module-level readings are equal on all nodes and after a restart.
         hold: Callable[[], bool] = lambda: self.is_loading or self.modules.is_loading()  # noqa: E731
         return Clock(lambda: 0.0 if hold() else wall_s(), lambda: 0.0 if hold() else steady_s(), begun_s)
 
     def _entropy(self) -> Any:
-        """What ``secrets`` and the like draw from; None: the machine's entropy, which nobody notes."""
+        """Return the generator behind ``secrets`` and ``os.urandom``, or None for the unrecorded system entropy."""
         if self.clock.steady_s is not None:
             return self._rng
         return None if self.clock.through is None else chance.Entropy(self.clock.through)
@@ -125,7 +126,7 @@ class Outside:
 
 
 class Beside(Outside):
-    """What a service finds on a simulated node: all of Python, with the node's clocks and random generators."""
+    """The environment of a service on a simulated node: unrestricted Python with the node's clocks and randomness."""
 
     def __init__(self, rng: Rng, clock: Clock) -> None:
         super().__init__(rng, print, clock)

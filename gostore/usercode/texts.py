@@ -1,9 +1,9 @@
-"""Which text live code was made from.
+"""Find the source code from which a live class, function or module was created.
 
-The class or function in memory is the truth, and a text may be out of date: a file is edited and not reloaded, a cell
-is run again, a magic runs a cell's code under another name. Every text that may be the right one is therefore compiled,
-and its code compared with that of the live functions. Plain values (constants, attributes of a class, defaults of
-arguments) are compared, too. Those that differ were assigned later, and :class:`Definition` names them.
+The object in memory is authoritative, and source may be out of date: a file is edited but not reloaded, a cell is run
+again, or a magic runs a cell's code under another name. Each candidate text is therefore compiled, and its bytecode is
+compared with that of the live functions. Literal values (constants, class attributes and argument defaults) are
+compared too. Values that differ were assigned later, and :class:`Definition` lists them.
 """
 
 from __future__ import annotations
@@ -46,30 +46,35 @@ _FUTURES: Final = functools.reduce(
     int.__or__, (getattr(__future__, name).compiler_flag for name in __future__.all_feature_names)
 )
 _TEXTS_MAX: Final = 500
-"""Compiled texts that are kept."""
+"""The number of compiled source texts that are cached."""
 
 _MAGIC: Final = re.compile(r"run_cell_magic\(")
 
 Defining = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
 
 made_from: Final[WeakKeyDictionary[type, str]] = WeakKeyDictionary()
-"""The text in which a class was found. Several may fit one that has no functions; it stays with the first."""
+"""Maps each class to the source text in which it was found.
+
+Several texts may match a class without methods; such a class keeps its first match.
+"""
 
 _right: dict[str, list[str]] = {}
-"""File -> its texts that were found to be what the program has, the latest first.
+"""Maps a file name to the versions of its text that have matched live code, most recent first.
 
-A file may be edited while the program runs. A class that is the same in the new text says nothing about the functions
-that it calls, so older texts are kept."""
+A file may be edited while the program runs. A class may be unchanged in the new text although the functions that it
+calls have changed, so older versions are kept.
+"""
 
 _RIGHT_MAX: Final = 8
-"""Texts of one file that are kept."""
+"""The number of matching versions that are kept per file."""
 
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """``lines`` from number ``first`` on of a ``text``; ``changes``: what it does not tell of the live thing.
+    """The source definition of a live class or function.
 
-    ``variables``: those of the functions around it.
+    ``lines`` are its lines within ``text``, starting at line number ``first``. ``changes`` describes how the live
+    object differs from this source. ``variables`` are the locals of the enclosing functions.
     """
 
     node: Defining
@@ -81,19 +86,20 @@ class Definition:
 
 
 class _Text:
-    """A text, compiled: all definitions in it, and the code of its functions, by qualified name."""
+    """A compiled source text, with its definitions and code objects indexed by qualified name."""
 
     def __init__(self, text: str, flags: int) -> None:
         self.text = text
         self._lambdas = "lambda" in text
-        self.lines = [*io.StringIO(text)]  # `splitlines` also ends them at a form feed
+        self.lines = [*io.StringIO(text)]  # `splitlines` would also split at a form feed
         options = flags | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
         self.tree: Any = compile(text, "<text>", "exec", options | ast.PyCF_ONLY_AST, dont_inherit=True)
         self.codes: dict[str, list[types.CodeType]] = {}
         self.nodes: dict[str, list[Defining]] = {}
         self._read_codes(compile(self.tree, "<text>", "exec", options, dont_inherit=True))
         if any(isinstance(node, ast.Import | ast.ImportFrom) for node in self.tree.body):
-            # A notebook compiles each statement of a cell alone, and Python calls what the same text imports otherwise.
+            # A notebook compiles each statement of a cell separately. That changes the bytecode, because Python
+            # compiles calls on a name differently if the same text imports it.
             for node in self.tree.body:
                 if isinstance(node, NAMED):
                     alone = ast.Module([node], [])
@@ -106,7 +112,7 @@ class _Text:
             self.codes.setdefault(named_by(inner), []).append(inner)
 
     def definition_of(self, thing: Any) -> Definition | None:
-        """The definition that a live class or function fits best, the latest if there are several."""
+        """Return the definition that best matches a live class or function, preferring the last one, or None."""
         best: Definition | None = None
         for node in reversed(self.nodes.get(path_of(thing), ())):
             changes = changes_of(thing, node, self.codes, self._variables[node])
@@ -139,12 +145,12 @@ def _compiled(text: str, flags: int) -> _Text | None:
 
 
 def _futures_of(functions: Iterable[types.FunctionType]) -> int:
-    """How the text of these functions was compiled."""
+    """Return the ``__future__`` compiler flags with which these functions were compiled."""
     return functools.reduce(int.__or__, (function.__code__.co_flags & _FUTURES for function in functions), 0)
 
 
 def definition_of(thing: Any) -> Definition | None:
-    """The text of a live class or function; None: no text that can be found makes what the program has."""
+    """Return the source definition of a live class or function, or None if no available source matches it."""
     own = [function for function in functions_of(thing) if is_part(function, thing)]
     flags = _futures_of(own)
     name = path_of(thing).rpartition(".")[2].strip("<>")
@@ -153,63 +159,69 @@ def definition_of(thing: Any) -> Definition | None:
     known = [made_from[thing]] if not own and thing in made_from else []
     for text in itertools.chain(known, _texts(file)):
         compiled = _compiled(text, flags) if name in text else None
-        found = compiled.definition_of(thing) if compiled is not None else None
-        if found is not None and (best is None or found.changes.contradictions < best.changes.contradictions):
-            best = found
+        candidate = compiled.definition_of(thing) if compiled is not None else None
+        if candidate is not None and (best is None or candidate.changes.contradictions < best.changes.contradictions):
+            best = candidate
             if file is not None:
-                _is_right(file, text)
+                _remember_match(file, text)
             if isinstance(thing, type):
                 made_from[thing] = text
-            if not found.changes.contradictions:
+            if not candidate.changes.contradictions:
                 break
     return best
 
 
 def assigned_in(definition: Definition, thing: Any) -> dict[str, Any]:
-    """What a class or function has been given since a definition made it, by name.
+    """Return the attributes assigned to a class or function after its definition, by name.
 
-    What each node computes anew counts only if the program assigns such a name somewhere.
+    A value that each node recomputes is included only if the program assigns an attribute of that name somewhere.
     """
-    found = definition.changes
+    changes = definition.changes
     names = {name for each in texts_that_assign(definition, thing).values() for name in each}
-    since = {name: value for name, value in found.untold.items() if {name.rpartition(".")[2], "setattr"} & names}
-    return dict(found.values) | since
+    since = {name: value for name, value in changes.untold.items() if {name.rpartition(".")[2], "setattr"} & names}
+    return dict(changes.values) | since
 
 
 def texts_that_assign(definition: Definition, thing: Any) -> dict[str, set[str]]:
-    """The texts that may assign what a definition leaves untold, each with the names, or ``setattr``."""
+    """Return the source texts that may assign the attributes in ``definition.changes.untold``.
+
+    Each text maps to the attribute names that it assigns, including ``"setattr"`` if it calls that function.
+    """
     untold = "|".join(re.escape(name.rpartition(".")[2]) for name in definition.changes.untold)
     assigns = re.compile(rf"\.({untold})\s*=[^=]|\b(setattr)\(")
     texts = _texts(_file_of(thing), history=False) if untold else ()
-    found = {text: {name for pair in assigns.findall(text) for name in pair if name} for text in texts}
-    return {text: names for text, names in found.items() if names}
+    names_by_text = {text: {name for pair in assigns.findall(text) for name in pair if name} for text in texts}
+    return {text: names for text, names in names_by_text.items() if names}
 
 
 def given_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
-    """What the program's texts assign to a name that a class or function finds around it, the newest first.
+    """Yield the expressions that the program assigns to ``name``, a free variable of ``thing``, newest first.
 
-    With each expression comes the text in which it stands.
+    Each expression is paired with the source text that contains it.
     """
     functions = functions_of(thing)
     around = thing.__qualname__.rpartition(".<locals>")[0]
     for text in _texts(functions[0].__code__.co_filename if functions else _file_of(thing), history=False):
         compiled = _compiled(text, _futures_of(functions)) if name in text else None
         for node in (*compiled.nodes.get(around, ()), compiled.tree) if compiled is not None else ():
-            if found := given_in(statements(node, inside=False)).get(name):
-                yield found, text
+            if expression := given_in(statements(node, inside=False)).get(name):
+                yield expression, text
                 break
 
 
 def module_code(module: types.ModuleType) -> tuple[types.CodeType, Changes]:
-    """What makes the user's own module again, with steps, and what that does not tell. Raises :class:`PolicyError`."""
-    found = module_text(module)
-    if found is None:
+    """Return the step-counted code that reloads a user module, and the changes made to the module since its import.
+
+    Raises :class:`PolicyError` if the module's file has changed and the loaded source is no longer available.
+    """
+    text_and_changes = module_text(module)
+    if text_and_changes is None:
         raise PolicyError(f"{module.__file__} {how_to_reload(module.__name__)}")
-    return _module_code(found[0], str(module.__file__)), found[1]
+    return _module_code(text_and_changes[0], str(module.__file__)), text_and_changes[1]
 
 
 def how_to_reload(module: str) -> str:
-    """For an error about a file."""
+    """Return the end of an error message, which says that the module's file has changed and how to reload it."""
     again = "run it again" if module == "__main__" else f"reload it: importlib.reload({module})"
     return f"has changed since your program loaded it; {again}"
 
@@ -220,9 +232,9 @@ def _module_code(text: str, file: str) -> types.CodeType:
 
 
 def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:
-    """What the user's own module was made from, and what that does not tell of it.
+    """Return the source from which a user module was loaded, and the changes made to the module since.
 
-    None: its file has changed and was not reloaded.
+    Returns None if no available source matches, because the file has changed and was not reloaded.
     """
     file = str(module.__file__)
     best: tuple[str, Changes] | None = None
@@ -231,59 +243,60 @@ def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:
         changes = _changes_in(module, compiled) if compiled is not None else None
         if changes is not None and (best is None or changes.contradictions < best[1].contradictions):
             best = text, changes
-            _is_right(file, text)
+            _remember_match(file, text)
             if not changes.contradictions:
                 break
     return best
 
 
 def _changes_in(module: types.ModuleType, text: _Text) -> Changes | None:
-    """What a module has been given that a text does not tell; None: another one made it."""
+    """Return how a live module differs from the source ``text``, or None if it was not loaded from that source."""
     live = vars(module)
     bound = {node.name for node in text.tree.body if isinstance(node, NAMED)}
     if not bound <= live.keys() and not any(isinstance(node, ast.Delete) for node in text.tree.body):
         return None
-    found = changes_in(text.tree.body, live, live, anew=("time", "datetime"))
-    # By calls, such as `Pair = namedtuple("Pair", "a b")`, and since version 3.14 by Python.
-    given = given_in(text.tree.body).keys()
-    undefined = given - text.nodes.keys() | {"__annotate__"}
+    changes = changes_in(text.tree.body, live, live, anew=("time", "datetime"))
+    # Skip objects without a definition: results of calls, such as `Pair = namedtuple("Pair", "a b")`, and the
+    # `__annotate__` function that Python 3.14 generates.
+    assigned = given_in(text.tree.body).keys()
+    undefined = assigned - text.nodes.keys() | {"__annotate__"}
     for name, value in live.items():
         for thing in _defined_in(module, name, value) if name not in undefined else ():
             definition = text.definition_of(thing)
             if definition is None:
                 return None
-            found = found.and_in(name, definition.changes)
+            changes = changes.and_in(name, definition.changes)
     replaced = {
         name: live[name]
-        for name in sorted(bound & live.keys() - given)
+        for name in sorted(bound & live.keys() - assigned)
         if isinstance(live[name], type | types.FunctionType) and live[name].__module__ != module.__name__
     }
-    return Changes(found.values | replaced, found.contradictions + len(replaced), found.untold)
+    return Changes(changes.values | replaced, changes.contradictions + len(replaced), changes.untold)
 
 
 def _defined_in(module: types.ModuleType, name: str, value: Any) -> list[Any]:
-    """The class or function that the file of a module defines by this name, without decorators; else nothing."""
+    """Return the undecorated class or function that the module defines as ``name``, in a list of 0 or 1 items."""
     things = [value] if isinstance(value, type) else [layers[-1] for layers in layers_of(value, name)]
     return [thing for thing in things if thing.__module__ == module.__name__ and path_of(thing) == name][:1]
 
 
-# where texts are
+# Sources of candidate texts
 
 
 def _file_of(thing: Any) -> str | None:
-    """Of a class without functions."""
+    """Return the file of the module that defines ``thing``. A class without methods has no code object to name it."""
     return getattr(sys.modules.get(thing.__module__), "__file__", None)
 
 
 def _texts(file: str | None, *, history: bool = True) -> Iterator[str]:
-    """All texts that code may have been made from, the likeliest first. ``history``: IPython's, too."""
+    """Yield all candidate source texts, the most likely first. ``history`` includes IPython's input history."""
     if file is not None:
         yield from texts_of_file(file)
     yield from cells(history=history)
 
 
 def texts_of_file(file: str) -> Iterator[str]:
-    """The text of a file now, and what it was before."""
+    """Yield the current text of a file, followed by its known earlier versions."""
     known: Any = linecache.cache
     with contextlib.suppress(OSError, SyntaxError, UnicodeDecodeError), tokenize.open(file) as opened:
         yield opened.read()
@@ -292,8 +305,8 @@ def texts_of_file(file: str) -> Iterator[str]:
     yield from list(_right.get(file, ()))
 
 
-def _is_right(file: str, text: str) -> None:
-    """Something in this text is what the program has."""
+def _remember_match(file: str, text: str) -> None:
+    """Remember ``text`` as the most recent version of ``file`` that has matched live code."""
     known = _right.setdefault(file, [])
     if text in known:
         known.remove(text)
@@ -302,7 +315,7 @@ def _is_right(file: str, text: str) -> None:
 
 
 def cells(*, history: bool) -> Iterator[str]:
-    """What was run in this notebook or at this prompt, the newest first."""
+    """Yield the source of the cells that have run in this notebook or at this prompt, newest first."""
     known: Any = linecache.cache
     for name, entry in reversed([*known.items()]):
         if len(entry) == 4 and entry[1] is None and not (name.startswith("<policy ") or is_shipped(name)):
@@ -315,7 +328,7 @@ def cells(*, history: bool) -> Iterator[str]:
 
 
 def why_missing(name: str) -> str:
-    """Why a name has no value, although a cell defines it; empty if none does."""
+    """Explain why ``name`` is undefined although a cell defines it. Return an empty string if no cell does."""
     for text in cells(history=True):
         if name in defined_at_margin(text):
             try:
@@ -327,11 +340,11 @@ def why_missing(name: str) -> str:
 
 
 def _under_magic(text: str) -> Iterator[str]:
-    """The code of a cell that begins with ``%%time`` or the like: IPython makes it an argument of a call."""
+    """Yield the body of a cell with a magic such as ``%%time``, which IPython turns into a call argument."""
     if not _MAGIC.search(text):
         return
     with contextlib.suppress(SyntaxError, ValueError):
         for node in ast.walk(ast.parse(text)):
             match node:
                 case ast.Call(ast.Attribute(attr="run_cell_magic"), [_, _, ast.Constant(str(body))]):
-                    yield as_python("\n" + body)  # the magic's own line
+                    yield as_python("\n" + body)  # count the line of the magic itself

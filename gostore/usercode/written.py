@@ -1,7 +1,7 @@
-"""What a class consists of, as the source text that defines it: found in the text of a notebook or file.
+"""Extract a class and its dependencies from the text of a notebook or file, without executing anything.
 
-Nothing is run. From the definition of the class on, the statements that define the names which it uses are taken, in
-their order. So a cell that starts a cluster, draws a picture or deletes a file is left out.
+Starting from the class definition, the statements that define the names it uses are selected transitively and kept in
+their order. A cell that starts a cluster, draws a plot or deletes a file is therefore left out.
 """
 
 from __future__ import annotations
@@ -25,13 +25,16 @@ from gostore.usercode.plain import RECURSION
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A cell's code; ``number`` counts the code cells from 1, and is 0 for a Python file."""
+    """The source of one notebook cell. ``number`` counts code cells from 1, and is 0 for a Python file."""
 
     number: int
     text: str
 
     def parsed(self) -> tuple[ast.Module, list[str]]:
-        """With its lines. Raises ``SyntaxError``."""
+        """Return the cell's syntax tree and source lines, translating IPython syntax if necessary.
+
+        Raises ``SyntaxError`` if the cell cannot be parsed.
+        """
         text = self.text
         try:
             return parse(text), text.split("\n")
@@ -43,9 +46,10 @@ class Cell:
 
 
 def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
-    """The source, with the places that it was taken from.
+    """Return the source of the class and its dependencies, with the cell and line that each statement came from.
 
-    Raises :class:`BadRequest` when nothing defines the class, with the syntax error that may be to blame.
+    Raises :class:`BadRequest` if no cell defines the class. The message includes the syntax error that may be the
+    cause.
     """
     statements: list[_Statement] = []
     broken: list[str] = []
@@ -57,7 +61,7 @@ def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
             tree, lines = cell.parsed()
         except SyntaxError as error:
             where = f"cell {cell.number}, line {error.lineno}" if cell.number else f"line {error.lineno}"
-            # The one that matters comes first.
+            # Report an error in the class's own cell first.
             broken.insert(0 if f"class {class_name}" in cell.text else len(broken), f"{where}: {error.msg}")
             unread |= dict.fromkeys(defined_at_margin(cell.text), f"{where}: {error.msg}")
             continue
@@ -69,7 +73,7 @@ def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
     places: list[tuple[int, int, int]] = []
     future = [statement for statement in statements if getattr(statement.node, "module", "") == "__future__"]
     chosen = _closure(statements, class_name)
-    for statement in future[:1] + [found for found in chosen if found not in future]:
+    for statement in future[:1] + [needed for needed in chosen if needed not in future]:
         places.append((len(text) + 1, statement.cell.number, statement.first))
         text += [f"{line}\n" for line in statement.lines]
     for statement in statements:
@@ -83,7 +87,9 @@ def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
 
 
 def _run(body: Iterable[ast.stmt], *, is_notebook: bool) -> Iterator[ast.stmt]:
-    """The statements that run. A notebook is ``__main__``; a file is not, where it is imported."""
+    """Yield the top-level statements, unwrapping ``if __name__ == "__main__"`` in a notebook but not in an imported
+    file.
+    """
     for node in body:
         match node:
             case ast.If(ast.Compare(ast.Name("__name__"), [ast.Eq()], [ast.Constant("__main__")])) if is_notebook:
@@ -93,8 +99,11 @@ def _run(body: Iterable[ast.stmt], *, is_notebook: bool) -> Iterator[ast.stmt]:
 
 
 class _Statement:
-    """One at the top level. ``binds``: names that it defines; ``changes``: names whose value it alters; ``uses``: the
-    global names that it, or what it defines, reads."""
+    """A top-level statement with the results of its name analysis.
+
+    ``binds`` holds the names that it defines, and ``changes`` the names whose values it mutates. ``uses`` holds the
+    global names that it, or anything it defines, reads.
+    """
 
     def __init__(self, node: ast.stmt, cell: Cell, lines: list[str]) -> None:
         self.node = node
@@ -112,7 +121,7 @@ class _Statement:
 
 
 def _changed(node: ast.stmt) -> Iterator[str]:
-    """Names whose value a statement alters: ``TABLE[1] = 2``, ``TABLE.append(3)``, ``MyRing.owners = owners``."""
+    """Yield the names whose values a statement mutates: ``TABLE[1] = 2``, ``TABLE.append(3)``, ``Ring.size = 4``."""
     targets: list[ast.expr] = []
     match node:
         case ast.Assign() | ast.Delete():
@@ -140,24 +149,25 @@ _FILL: Final = (
     "setattr", "delattr", "shuffle", "heappush", "heappop", "heapify", "heapreplace", "heappushpop", "insort",
     "insort_left", "insort_right", "fill_diagonal", "copyto",
 )  # fmt: skip
-"""Functions of Python and NumPy that alter their first argument."""
+"""The standard library and NumPy functions that mutate their first argument."""
 
 
 def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
-    """The statements that the class needs, in their order."""
+    """Return the statements that the class transitively depends on, in source order."""
     classes = {name for s in statements if s.defines for name in s.binds}
     modules = {name for s in statements if isinstance(s.node, ast.Import | ast.ImportFrom) for name in s.binds}
     stars = [index for index, statement in enumerate(statements) if "*" in statement.binds]
     _note_registers(statements)
     chosen: set[int] = set()
-    # Functions find what a name means in the end, and a definition what it means until then.
+    # A function body sees the final binding of a name; code that runs at definition time sees the binding so far.
     first = class_name, len(statements)
     wanted, known = [first], {first}
     while wanted:
         name, end = wanted.pop()
-        # `Mine.seen.append(1)` alters a class, and `Mine.run()` hardly ever; `plt.figure().show()` alters no module.
-        found = _definers(statements[:end], name, 3 if name in modules else 2 if name in classes else 1)
-        for index in found or ([] if hasattr(builtins, name) else stars):
+        # `Mine.seen.append(1)` mutates a class, but `Mine.run()` rarely does, and `plt.figure().show()` mutates no
+        # module.
+        definers = _definers(statements[:end], name, 3 if name in modules else 2 if name in classes else 1)
+        for index in definers or ([] if hasattr(builtins, name) else stars):
             if index in chosen:
                 continue
             chosen.add(index)
@@ -169,7 +179,9 @@ def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
 
 
 def _note_registers(statements: list[_Statement]) -> None:
-    """A call alters what its function alters: a table in which a decorator, a base or a helper enters something."""
+    """Add indirect mutations to each statement's ``changes``, such as a registry that a decorator, base or helper
+    fills.
+    """
     alters: dict[str, set[str]] = {}
     for statement in statements:
         node = statement.node
@@ -183,24 +195,24 @@ def _note_registers(statements: list[_Statement]) -> None:
             statement.changes.update(dict.fromkeys(sorted(altered)))
         if isinstance(node, ast.FunctionDef):
             inside = (part for part in ast.walk(node) if isinstance(part, ast.stmt))
-            found = {
+            mutated = {
                 name for part in inside for name in (part.names if isinstance(part, ast.Global) else _changed(part))
             }
-            is_filler = not found.isdisjoint(part.arg for part in ast.walk(node.args) if isinstance(part, ast.arg))
-            alters[node.name] = found | ({_ARGUMENTS} if is_filler else set())
+            is_filler = not mutated.isdisjoint(part.arg for part in ast.walk(node.args) if isinstance(part, ast.arg))
+            alters[node.name] = mutated | ({_ARGUMENTS} if is_filler else set())
         elif isinstance(node, ast.Assign):
             held = names_read(node.value) if isinstance(node.value, ast.Attribute) else set()  # `add = TABLE.append`
-            alters |= {name: {name, *held} for name in statement.binds}  # a closure may count
+            alters |= {name: {name, *held} for name in statement.binds}  # calling a closure may mutate it
         elif any(getattr(part, "name", "") == "__init_subclass__" for part in getattr(node, "body", ())):
             alters[getattr(node, "name", "")] = {*statement.binds}
 
 
 _ARGUMENTS: Final = "*"
-"""For a function that alters what it is given."""
+"""A marker, among the names that a function mutates, which means that it mutates its arguments."""
 
 
 def _calls_of(node: ast.stmt) -> list[ast.expr]:
-    """The functions and classes that a definition is handed to, or the calls that a statement or loop consists of."""
+    """Return the bases and decorators of a definition, or the plain function calls in any other statement."""
     if isinstance(node, NAMED):
         return [*getattr(node, "bases", ()), *node.decorator_list]
     parts = [part.value for part in (node, *nested(node, inside=False)) if isinstance(part, ast.Expr)]
@@ -208,26 +220,30 @@ def _calls_of(node: ast.stmt) -> list[ast.expr]:
 
 
 def _definers(statements: list[_Statement], name: str, depth_min: int) -> list[int]:
-    """Who defines a name, and who alters its value afterwards. A later definition replaces an earlier one.
+    """Return the indexes of the statements that define ``name`` or later mutate it. A redefinition replaces earlier
+    ones.
 
-    ``depth_min``: attributes in a call that alters it.
+    A method call counts as a mutation only if its attribute depth is at least ``depth_min``.
     """
-    found: list[int] = []
+    indexes: list[int] = []
     for index, statement in enumerate(statements):
         node = statement.node
         if isinstance(node, ast.Delete) and name in {getattr(each, "id", "") for each in node.targets}:
-            found.clear()
+            indexes.clear()
         elif name in statement.binds:
             if statement.defines and name not in used_at_once(statement.node):
-                found.clear()
-            found.append(index)
+                indexes.clear()
+            indexes.append(index)
         elif name in statement.changes and _depth(statement.node) >= depth_min:
-            found.append(index)
-    return found
+            indexes.append(index)
+    return indexes
 
 
 def _depth(node: ast.stmt) -> float:
-    """Attributes before the arguments of a call; any other statement counts as much as it could have."""
+    """Return the attribute depth of a call statement: 1 for ``a.b()`` and 2 for ``a.b.c()`` or longer.
+
+    A definition counts as 2, and any other statement as infinitely deep.
+    """
     match node:
         case ast.Expr(ast.Call(ast.Attribute(value=ast.Attribute()))) | ast.FunctionDef() | ast.ClassDef():
             return 2
