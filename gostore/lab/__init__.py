@@ -1,12 +1,17 @@
-"""Labs and their graders.
+"""Programming labs and their autograder.
 
-``gs.lab("07")`` opens a lab; each of its checks is then a function: ``gs.lab("07").never_two_inside(Turn)``.
+``gs.lab("07")`` opens a lab. Each of its checks is then a function: ``gs.lab("07").never_two_inside(Turn)``.
 
-A lab is a folder ``labs/NN_name``: ``README.md`` (what to write, how long the reference is, how it is graded),
-``lab.toml`` (:mod:`gostore.lab.labs`), ``NN_name.ipynb`` (the notebook in which the student writes the class),
-``checks.py`` (the public checks, functions marked with :func:`check`), ``reference.py``, ``second.py`` (a solution that
-works differently) and ``wrong.py`` (classical mistakes). ``hidden.py`` may hold checks that students do not get, and
-``break_it.py`` makes a game of the mistakes (:mod:`gostore.lab.breaking`).
+A lab is a folder ``labs/NN_name`` with these files:
+
+* ``README.md``: what to write, how long the reference solution is, and how the lab is graded.
+* ``lab.toml``: the lab's settings; see :mod:`gostore.lab.labs`.
+* ``NN_name.ipynb``: the notebook in which the student writes the class.
+* ``checks.py``: the public checks, which are functions decorated with :func:`check`.
+* ``reference.py`` and ``second.py``: two solutions with different designs.
+* ``wrong.py``: common bugs that the checks must catch.
+* ``hidden.py`` (optional): checks that students do not get.
+* ``break_it.py`` (optional): a game in which students expose those bugs; see :mod:`gostore.lab.breaking`.
 """
 
 from __future__ import annotations
@@ -47,7 +52,7 @@ __all__ = [
     "simplest",
 ]  # fmt: skip
 
-# Loaded when they are asked for: a student's process starts here, too, and needs none of them.
+# Import lazily: the sandbox process also imports this package, and needs none of these names.
 __getattr__, __dir__ = lazy(
     __name__,
     dict.fromkeys(
@@ -67,7 +72,7 @@ __getattr__, __dir__ = lazy(
 
 
 def lab(name: str, folder: str | None = None) -> OpenLab:
-    """Open a lab by its number or name. ``folder``: of the labs, when they are not found by themselves."""
+    """Open a lab by its number or name. ``folder`` is the directory of labs, if it is not found automatically."""
     from gostore.lab.labs import find_lab
     from gostore.lab.notebook import OpenLab
 

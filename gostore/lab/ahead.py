@@ -1,8 +1,9 @@
-"""Checks of one submission run beside each other where processors are free.
+"""Run the checks of one submission in parallel when CPUs are free.
 
-The grader goes through the checks in their order, as it does alone. Other processes, each with a student's process of
-its own, go through the same list from its end, and the grader skips what has passed there. It never waits for them, and
-it repeats each failure itself. So marks, seeds and texts do not depend on the number of processors.
+The grader runs the checks in order, exactly as it does without help. Worker processes, each with its own sandbox
+process, run the same list from the end, and the grader skips the checks that have passed there. It never waits for a
+worker, and it reproduces every failure itself. Grades, seeds and messages therefore do not depend on the number of
+CPUs.
 """
 
 from __future__ import annotations
@@ -23,23 +24,30 @@ from gostore.system.pool import Lost, Pool
 from gostore.system.processes import free_processors
 
 START_AFTER_S: Final = 0.3
-"""Another process takes about so long to start. A grading that ends sooner needs none."""
+"""The delay, in seconds, before workers are started.
+
+Starting one takes about this long, so a faster grading needs none.
+"""
 
 OTHERS_MAX: Final = 3
-"""Processes beside the grader. With more, the longest check decides when the marks are known."""
+"""The maximum number of worker processes. With more, the slowest check would dominate the grading time."""
 
 SEEDS_MAX: Final = 10_000
-"""The last seeds, which other processes may take."""
+"""The number of seeds, counted from the end of the range, that workers may take."""
 
 Run = Callable[[Check, Any, int], tuple[Wrong | None, float | None]]
-"""Runs a check of a subject with a seed: what is wrong, and the check's figure. It can be pickled."""
+"""A picklable function that runs a check on a subject with a seed, and returns the failure and the metric, if any."""
 
 _Job = tuple[int, tuple[str, ...]]
-"""A seed, and the names of checks that may share a run of it."""
+"""A unit of work for a worker: a seed, and the names of the checks that may share a simulation with that seed."""
 
 
 class _Passed(NamedTuple):
-    """``spent_s``: processor time of the student's process. ``scenario``: whether the check has run one."""
+    """A worker's report of a passed check.
+
+    ``value`` is the check's metric, and ``spent_s`` the CPU time of the sandbox process. ``scenario`` is true if the
+    check ran a shared scenario.
+    """
 
     value: float | None
     spent_s: float
@@ -47,7 +55,11 @@ class _Passed(NamedTuple):
 
 
 class Ahead:
-    """A context manager; its end ends the other processes. ``jobs``: processes in all, 0 for as many as are free."""
+    """Runs the last checks of a submission in worker processes while the grader runs the first ones.
+
+    Use it as a context manager; leaving it terminates the workers. ``jobs`` is the total number of processes, including
+    the grader, or 0 to use the free CPUs.
+    """
 
     def __init__(self, run: Run, checks: Sequence[Check], subject: ProtocolSubject, seeds: range, jobs: int) -> None:
         self._run, self._checks, self._subject, self._seeds, self._jobs = run, checks, subject, seeds, jobs
@@ -56,7 +68,7 @@ class Ahead:
         self._pool: Pool[_Job, dict[str, _Passed]] | None = None
         self._passed: dict[tuple[int, str], _Passed] = {}
         self._skipped: tuple[Check, int] | None = None
-        """The latest check with a scenario that the grader has skipped."""
+        """The last skipped check that has a scenario, with its seed."""
 
     def __enter__(self) -> Self:
         return self
@@ -64,11 +76,11 @@ class Ahead:
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._started.close()
         if kind is None and self._skipped is not None and self._subject.scenario is None:
-            # The remark on sets comes from the latest scenario, wherever that has run.
+            # The test for dependence on set order reuses the last scenario, so run it here if only a worker has.
             self._run(self._skipped[0], self._subject, self._skipped[1])
 
     def run(self, check: Check, subject: ProtocolSubject, seed: int) -> tuple[Wrong | None, float | None]:
-        """As the :data:`Run` that was given; at once if the check has passed in another process."""
+        """Run a check with the wrapped :data:`Run` function, or return immediately if it has passed in a worker."""
         if self._start_s is not None and time.monotonic() >= self._start_s:
             self._start_s = None
             self._start(check, seed)
@@ -83,15 +95,15 @@ class Ahead:
     def _known(self, check: Check, seed: int) -> _Passed | None:
         if self._pool is not None:
             try:
-                for (number, _), found in self._pool.finished():
-                    if not isinstance(found, Lost):
-                        self._passed |= {(number, name): passed for name, passed in found.items()}
-            except Exception:  # whatever keeps another process from its work: the grader does all of it
+                for (number, _), results in self._pool.finished():
+                    if not isinstance(results, Lost):
+                        self._passed |= {(number, name): passed for name, passed in results.items()}
+            except Exception:  # if a worker fails for any reason, the grader does all the work
                 self._pool = None
         return self._passed.get((seed, check.name))
 
     def _start(self, present: Check, seed: int) -> None:
-        """Let others begin with what comes last. The grader is about to run ``present`` with ``seed``."""
+        """Start the workers on the last checks and seeds. The grader is about to run ``present`` with ``seed``."""
         others = min(self._jobs - 1 if self._jobs else free_processors(), OTHERS_MAX)
         if others < 1:
             return
@@ -102,23 +114,23 @@ class Ahead:
         try:
             import cloudpickle
 
-            # The checks themselves, as the lab's files may have changed since they were read.
+            # Send the loaded checks, because the lab's files may have changed since they were read.
             checks = cloudpickle.dumps(self._checks)
-        except Exception:  # it comes with the extra `notebook`, and a check may refer to anything
+        except Exception:  # cloudpickle is optional, and a check may refer to unpicklable objects
             return
         prepare = partial(_prepare, self._run, checks, self._subject.source)
         self._pool = self._started.enter_context(Pool(prepare, jobs[::-1], others))
 
 
 class _Simulated(ProtocolSubject):
-    """In another process, which is ended without a warning: real nodes are left to the grader."""
+    """The subject in a worker process. It refuses to start real nodes, because a worker may be killed at any time."""
 
     def program_of_processes(self) -> NoReturn:
         raise NotSupported("only the grader starts real nodes")
 
 
 def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job], dict[str, _Passed]]:
-    """In another process."""
+    """Initialize a worker process, and return the function that runs one job and reports the checks that passed."""
     checks: dict[str, Check] = {check.name: check for check in pickle.loads(pickled)}  # noqa: S301 - from our parent
     subject = _Simulated(source)
 
@@ -129,7 +141,7 @@ def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job],
             subject.scenario, before_s = None, subject.spent_s
             with quiet():
                 wrong, value = run(checks[name], subject, seed)
-            subject.begin()  # reads the processor time
+            subject.begin()  # updates the CPU time
             if wrong is None:
                 passed[name] = _Passed(value, subject.spent_s - before_s, subject.scenario is not None)
             else:

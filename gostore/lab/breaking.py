@@ -1,14 +1,14 @@
-"""Break it: a node with a planted mistake, and the schedule that exposes it.
+"""The "Break it" game: the student writes a schedule of requests and faults that exposes an injected bug.
 
-A lab's ``break_it.py`` names mistakes of its ``wrong.py``, says what the nodes promise, and judges a run. The student
-writes a schedule, which is a list of steps and no program::
+A lab's ``break_it.py`` selects bugs from its ``wrong.py``, states the property that the nodes must satisfy, and
+provides a function that checks a run. A schedule is a list of steps, not a program::
 
     [(0.0, "ask", "n1", "enter"), (0.5, "delay", 5.0, {"source": "n1"}), (1.0, "ask", "n2", "enter")]
 
-A student reads only the lines in which any of the lab's mistakes lies: all classes together are no solution.
+The student sees only the lines around the lab's bugs, so the excerpts cannot be combined into a solution.
 
-A schedule has exposed a node when the promise is broken in it, and the solutions of the lab keep it there. Every run
-has the same seed: a schedule that works always works.
+A schedule exposes a bug if the buggy class violates the property under it and the lab's solutions do not. Every run
+uses the same seed, so the result is deterministic.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ POINTS: Final = 2
 SEED: Final = 1
 
 CONTEXT: Final = 1
-"""Lines that are shown before and after a planted mistake."""
+"""The number of context lines shown before and after an injected bug."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Finding:
-    """What became of a schedule. True when it has exposed the node."""
+    """The result of running a schedule against a buggy class. It is true if the schedule exposed the bug."""
 
     exposed: bool
     sentence: str
@@ -58,7 +58,7 @@ class Finding:
         return self.sentence
 
     def space_time(self, **options: Any) -> Any:
-        """The run as a diagram; of a broken promise, what led to it."""
+        """Return the space-time diagram of the run or, after a violation, of the events that led to it."""
         if self.time_s is None:
             return self.cluster.space_time(**options)
         return self.cluster.explain(self.sentence, self.time_s, about=self.about, **options)
@@ -66,7 +66,11 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Game:
-    """A lab's ``break_it.py``, read. ``planted``: the mistakes, each with a schedule that exposes it."""
+    """The "Break it" game of one lab, as loaded from its ``break_it.py``.
+
+    ``planted`` pairs each injected bug with a schedule that exposes it. ``promise`` states the property in words, and
+    ``judge`` raises ``AssertionError`` for a run that violates it.
+    """
 
     lab: Lab
     nodes: int
@@ -74,10 +78,11 @@ class Game:
     planted: tuple[tuple[Mistake, Schedule], ...]
     judge: Callable[[Any], None]
     poll: str
-    """A request that every node is asked all the time, if the promise is about its answers."""
+    """The request with which every node is polled during a run, if the property concerns its replies; otherwise empty.
+    """
 
     def rules(self) -> Lines:
-        """What a student has to know."""
+        """Return the instructions for the student."""
         return Lines(
             f"{len(self.planted)} classes for lab {self.lab.number}, each with one mistake. What they promise:\n"
             f"  {self.promise}\n"
@@ -90,14 +95,17 @@ class Game:
         )
 
     def excerpt(self, number: int) -> Lines:
-        """What a student reads of the planted node ``number``: the same parts of each. Raises ``NotFound``."""
+        """Return the part of buggy class ``number`` that the student may read. Every class shows the same regions.
+
+        Raises ``NotFound`` if there is no such class.
+        """
         wrong, right = self.source(number), self._text(self.lab.reference.read_text(encoding="utf-8"))
         others = [self.source(other) for other in range(1, len(self.planted) + 1)]
         shown = {line for other in others for line in _around_changes(right, other)}
         return Lines(_abridged(right.splitlines(), wrong.splitlines(), shown))
 
     def source(self, number: int) -> Lines:
-        """Of the planted node ``number``, from 1 on. Raises ``NotFound``."""
+        """Return the full source of buggy class ``number``, counted from 1. Raises ``NotFound`` if there is none."""
         if not 1 <= number <= len(self.planted):
             raise NotFound(f"there is no node {number}; lab {self.lab.name} has nodes 1 to {len(self.planted)}")
         mistake, _ = self.planted[number - 1]
@@ -106,11 +114,15 @@ class Game:
     @staticmethod
     def _text(text: str) -> Lines:
         first = ast.parse(text).body[0]
-        about = first.end_lineno or 0 if isinstance(first, ast.Expr) else 0  # says that it is a solution
+        # drop the docstring, which calls it a solution
+        about = first.end_lineno or 0 if isinstance(first, ast.Expr) else 0
         return Lines("\n".join(text.splitlines()[about:]).strip("\n") + "\n")
 
     def run(self, number: int, schedule: Schedule) -> Finding:
-        """Try a schedule on the planted node, then on all solutions. Raises :class:`BadRequest` for what is none."""
+        """Run a schedule against buggy class ``number`` and, if that class fails, against all solutions.
+
+        Raises :class:`BadRequest` if ``schedule`` is malformed.
+        """
         steps = read_schedule(schedule)
         wrong, cluster = self._play(self.source(number), steps)
         if wrong is None:
@@ -132,7 +144,7 @@ class Game:
             with quiet(), subject.simulate(self.nodes, SEED) as cluster:
                 try:
                     cluster.run(perform(cluster, steps, self.poll))
-                except BaseExceptionGroup as errors:  # of its task group; the first says what is wrong
+                except BaseExceptionGroup as errors:  # from the task group; the first error is the cause
                     raise errors.exceptions[0] from None
             try:
                 self.judge(cluster)
@@ -148,7 +160,7 @@ def _changes(right: list[str], wrong: list[str]) -> Sequence[tuple[str, int, int
 
 
 def _around_changes(right: str, wrong: str) -> Iterator[int]:
-    """The lines of ``right`` that differ, with those beside them, and the headers of what they stand in."""
+    """Yield the indexes of the changed lines of ``right``, of their context, and of the enclosing block headers."""
     lines = right.splitlines()
     for kind, first, last, _, _ in _changes(lines, wrong.splitlines()):
         if kind == "equal":
@@ -167,7 +179,7 @@ def _depth(line: str) -> int:
 
 
 def _abridged(right: list[str], wrong: list[str], shown: set[int]) -> str:
-    """``wrong``, with ``...`` in place of what is not ``shown`` of ``right``, and of a line that was left out."""
+    """Return ``wrong`` with ``...`` in place of ``pass`` in changed lines and of unchanged lines not in ``shown``."""
     out: list[str] = []
     for kind, first, last, begin, end in _changes(right, wrong):
         if kind != "equal":
@@ -182,7 +194,10 @@ def _abridged(right: list[str], wrong: list[str], shown: set[int]) -> str:
 
 
 def game_of(lab: Lab) -> Game:
-    """Raises ``NotFound`` for a lab without ``break_it.py``, and :class:`BadRequest` for one that cannot be right."""
+    """Load the "Break it" game of a lab.
+
+    Raises ``NotFound`` if the lab has no ``break_it.py``, and :class:`BadRequest` if that file is invalid.
+    """
     file = lab.of_teacher(f"{FILE}.py")
     if not file.is_file():
         raise NotFound(f"lab {lab.name} has no nodes to break: it has no {FILE}.py")
@@ -199,7 +214,7 @@ def game_of(lab: Lab) -> Game:
 
 
 def schedules_lab(lab: Lab) -> Lab:
-    """The same lab, whose submissions define ``SCHEDULE_1 = [...]`` and so on: a check for each planted node."""
+    """Return a variant of the lab that grades schedules (``SCHEDULE_1 = [...]`` and so on), with one check per bug."""
     game = game_of(lab)
 
     def check(number: int, mistake: Mistake) -> Check:
@@ -215,22 +230,24 @@ def schedules_lab(lab: Lab) -> Lab:
 
 
 class ScheduleSubject(Subject):
-    """A submission whose schedules the checks ask for."""
+    """A submission of "Break it" schedules, from which the checks fetch each schedule by name."""
 
     def __init__(self, submission: Submission) -> None:
         super().__init__(PolicySource("", ""))
         self._cells = submission
 
     def schedule(self, name: str) -> Any:
-        """What a name holds in the end. It may be computed: what it needs runs as a student's class does, in a confined
-        process. Raises :class:`Wrong` without such a name, and :class:`BadRequest` for an error in it.
+        """Return the final value of the variable ``name`` in the submission.
+
+        The value may be computed, so the code that it needs runs in a sandbox process, like a student's class. Raises
+        :class:`Wrong` if the variable is missing, and :class:`BadRequest` if its code has an error.
         """
         if not any(re.search(rf"^\s*{name}\s*[:=]", cell.text, re.MULTILINE) for cell in self._cells):
             raise Wrong(f"the submission has no {name} = [...]")
-        asked = Cell(self._cells[-1].number, f"class Written:\n    def value(self):\n        return {name}")
+        getter = Cell(self._cells[-1].number, f"class Written:\n    def value(self):\n        return {name}")
         try:
-            source_in_text(self._cells, name)  # raises for a syntax error in it
-            subject = ClassSubject(needed([*self._cells, asked], "Written"))
+            source_in_text(self._cells, name)  # raises if its cell has a syntax error
+            subject = ClassSubject(needed([*self._cells, getter], "Written"))
             try:
                 return subject().value()
             finally:
@@ -240,7 +257,7 @@ class ScheduleSubject(Subject):
 
 
 def unsound(lab: Lab) -> list[str]:
-    """Planted nodes that the lab's own schedules do not expose."""
+    """Return a message for each injected bug that the lab's own schedule fails to expose."""
     game = game_of(lab)
-    found = [game.run(number, schedule) for number, (_, schedule) in enumerate(game.planted, 1)]
-    return [f"{FILE}.py, node {number}: {finding}" for number, finding in enumerate(found, 1) if not finding]
+    findings = [game.run(number, schedule) for number, (_, schedule) in enumerate(game.planted, 1)]
+    return [f"{FILE}.py, node {number}: {finding}" for number, finding in enumerate(findings, 1) if not finding]

@@ -1,7 +1,8 @@
-"""What a lab's ``checks.py`` uses to declare its checks.
+"""The API with which a lab's ``checks.py`` declares its checks.
 
-A check is a function of the student's class and a seeded source of randomness. It raises ``AssertionError``, or
-:class:`Wrong` to add the moment and a hint of its own. It may return a figure (messages an entry, say) for the ranking.
+A check is a function of the student's class and a seeded random generator. To fail, it raises ``AssertionError``, or
+:class:`Wrong` to add the time of the failure and a specific hint. It may return a metric, such as messages per entry,
+for the leaderboard.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ from gostore.protocol.values import pack
 T = TypeVar("T")
 
 CheckFunction = Callable[[Any, Any], Any]
-"""Is given the student's class (``gostore.lab.subject``) and a :class:`Draws`."""
+"""A check function. It receives the student's class (see :mod:`gostore.lab.subject`) and a :class:`Draws`."""
 
 
 class Draws(random.Random):
-    """Random numbers that repeat with ``number``, the seed."""
+    """The seeded random generator that a check receives. ``number`` is its seed."""
 
     def __init__(self, number: int) -> None:
         super().__init__(number)
@@ -34,12 +35,14 @@ class Draws(random.Random):
 
 
 class Wrong(AssertionError):
-    """What happened, in a sentence; ``hint``: in place of the check's own.
+    """A check failure with the details that explain it to the student.
 
-    ``about``: the facts that cannot all be right, from which the picture is made: operations of ``cluster.history``
-    (:func:`asked` finds them), items of ``cluster.deliveries``, and events. ``time_s``: when it was wrong, by default
-    the time of the last fact. ``late``: when it was too late to keep the promise, in a sentence, and ``too_late`` the
-    first event of that step.
+    ``text`` says what happened, and ``hint`` replaces the check's default hint.
+
+    ``about`` lists the conflicting facts from which the diagram is drawn: operations of ``cluster.history`` (see
+    :func:`asked`), items of ``cluster.deliveries``, and events. ``time_s`` is the time of the violation, by default
+    that of the last fact. ``late`` describes the step after which the violation was unavoidable, and ``too_late`` is
+    the first event of that step.
     """
 
     def __init__(
@@ -55,54 +58,60 @@ class Wrong(AssertionError):
 
 
 def _time_s(fact: Any) -> float:
-    """When a fact was there."""
+    """Return the time of an event, a delivery or an operation. An operation counts at its return, if that is known."""
     if isinstance(fact, Operation):
-        found = fact.returned_s if fact.known else fact.invoked_s
-        return found or 0.0
+        time_s = fact.returned_s if fact.known else fact.invoked_s
+        return time_s or 0.0
     return float(fact.time_s)
 
 
 def asked(cluster: Any, node: str | None, kind: str, *args: Any) -> Operation:
-    """The latest request of this kind to a node (None: to any), with these arguments if any are given.
+    """Return the latest request of this kind to ``node``, or to any node if ``node`` is None.
 
-    Right after an awaited request, ``cluster.history.latest`` is that request. Raises ``LookupError``.
+    If ``args`` are given, the request must have these arguments. Right after awaiting a request, you can use
+    ``cluster.history.latest`` instead. Raises ``LookupError`` if no request matches.
     """
     for operation in reversed(cluster.history.operations):
-        given = operation.argument
-        if operation.kind == kind and node in (None, given["node"]) and list(args) in ([], given["args"]):
-            found: Operation = operation
-            return found
-    raise LookupError(f"{node or 'no node'} was asked to {kind}")
+        argument = operation.argument
+        if operation.kind == kind and node in (None, argument["node"]) and list(args) in ([], argument["args"]):
+            request: Operation = operation
+            return request
+    raise LookupError(f"the history has no matching {kind!r} request to {node or 'any node'}")
 
 
 def request_events(cluster: Any, *operations: Operation) -> list[Event]:
-    """The moments at which nodes got these requests. With one of these, a picture shows what became of the request."""
+    """Return the events at which nodes received these requests. Given such an event, a diagram shows its effects."""
     numbers = [operation.id for operation in operations]
-    found: list[Event] = cluster.events.of_kind("request", where=lambda event: event.data["operation"] in numbers)
-    return found
+    events: list[Event] = cluster.events.of_kind("request", where=lambda event: event.data["operation"] in numbers)
+    return events
 
 
 def last_message(cluster: Any, node: str, value: Any) -> list[Event]:
-    """The latest message that reached a node with this value in it, as a list that is empty if there is none."""
+    """Return a list of the latest receive event at ``node`` whose message contains ``value``, or an empty list."""
     packed = pack(value)
     sent = {event.id for event in cluster.events.of_kind("send") if packed in event.data.get("content", b"")}
-    found: list[Event] = cluster.events.of_kind("recv", node=node, where=lambda event: event.cause in sent)
-    return found[-1:]
+    received: list[Event] = cluster.events.of_kind("recv", node=node, where=lambda event: event.cause in sent)
+    return received[-1:]
 
 
 def last_fault(cluster: Any, word: str, node: str | None = None) -> Event:
-    """The latest fault of a kind, such as ``"partition"``, that struck this node (None: any). Raises ``IndexError``."""
+    """Return the latest fault event of kind ``word``, such as ``"partition"``, at ``node`` (any node if None).
+
+    Raises ``IndexError`` if there is none.
+    """
     faults = cluster.events.of_kind("fault", where=lambda event: event.data["fault"] == word)
-    found: Event = [event for event in faults if node in (None, event.data["arguments"].get("node"))][-1]
-    return found
+    latest: Event = [event for event in faults if node in (None, event.data["arguments"].get("node"))][-1]
+    return latest
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """``once``: a directed schedule, which is the same for all seeds. ``hidden``: students do not get its source.
+    """One graded check of a lab: a test function with its points and its hint.
 
-    ``given``: what students start from passes it, too, so it is worth nothing alone. ``directed``: schedules or a
-    search that come before the random runs, once, and find what these meet by luck.
+    ``once`` marks a directed (scripted) test, which is the same for all seeds and so runs only once. ``hidden`` means
+    that students do not get its source. ``given`` means that the starter code passes it too, so it earns no points on
+    its own. ``directed`` is a scripted test or a model-checking run that precedes the random runs, once, and reliably
+    finds bugs that they would hit only by chance.
     """
 
     name: str
@@ -118,9 +127,10 @@ class Check:
 def check(
     *, points: int, hint: str, once: bool = False, given: bool = False, directed: CheckFunction | None = None
 ) -> Callable[[CheckFunction], CheckFunction]:
-    """Mark a function of ``checks.py`` as a check worth ``points``; ``hint`` is shown when it fails.
+    """Decorate a function of ``checks.py`` as a check worth ``points``. ``hint`` is shown when it fails.
 
-    ``once``, ``given`` and ``directed``: see :class:`Check`. Raises ``TypeError`` for a function that would never run.
+    See :class:`Check` for ``once``, ``given`` and ``directed``. Raises ``TypeError`` for a coroutine function, a
+    generator function, or a function that does not take two arguments.
     """
 
     def mark(function: CheckFunction) -> CheckFunction:
@@ -131,29 +141,29 @@ def check(
             )
         if len(inspect.signature(function).parameters) != 2:
             raise TypeError(f"{name}: a check gets the student's class and random numbers: def {name}(cls, rng)")
-        found = Check(name, points, hint, function, once, given=given, directed=directed)
-        function.gostore_check = found  # type: ignore[attr-defined]
+        declared = Check(name, points, hint, function, once, given=given, directed=directed)
+        function.gostore_check = declared  # type: ignore[attr-defined]
         return function
 
     return mark
 
 
 def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
-    """What ``run()`` returns. If it fails, the first of the ``simpler`` runs that fails, too, has the better hint.
+    """Return the result of ``run()``. If it fails, report the first of the ``simpler`` runs that also fails instead.
 
-    They change hints, and no marks.
+    A simpler failure gives a better hint. The simpler runs never affect the grade.
     """
     try:
         return run()
     except Wrong:
         for other in simpler:
             other()
-        run()  # the last run is the one that is shown
+        run()  # repeat it, because the last run is the one that is shown
         raise
 
 
 def place_in(file: str, error: BaseException) -> str:
-    """``checks.py, line 7``: where an error came from, as far as it was in this file of a lab."""
+    """Return the innermost location of ``error`` in ``file``, as in ``checks.py, line 7``, or just the file name."""
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == file]
     if isinstance(error, SyntaxError) and error.filename == file:
         lines.append(error.lineno)
@@ -161,6 +171,6 @@ def place_in(file: str, error: BaseException) -> str:
 
 
 def checks_of(module: ModuleType, *, hidden: bool = False) -> list[Check]:
-    """The checks of a module, in the order of their definition."""
+    """Return the checks that a module defines, in order of definition."""
     marked = {name: value for name, value in vars(module).items() if hasattr(value, "gostore_check")}
     return [replace(value.gostore_check, name=name, function=value, hidden=hidden) for name, value in marked.items()]

@@ -1,10 +1,10 @@
-"""Locks the running process in: what a student's class may not reach, the system refuses.
+"""Sandbox the current process, so that the operating system denies a student's class everything it does not need.
 
-On Linux two means need no rights of root. Landlock (kernel 5.13; ``landlock(7)``) limits which files can be opened; a
-filter of system calls (``seccomp(2)``) allows what a class needs to compute and to answer, and refuses all others.
-Both are inherited, and cannot be lifted again. Limits on memory, open files and file sizes work on every Unix.
+Two Linux mechanisms work without root privileges. Landlock (kernel 5.13; ``landlock(7)``) restricts which files can be
+opened. A system call filter (``seccomp(2)``) allows the calls that a class needs to compute and reply, and denies all
+others. Both are inherited and cannot be undone. The limits on memory, open files and file size work on every Unix.
 
-``docs/labs.md`` says what is guaranteed on which system.
+``docs/labs.md`` lists the guarantees on each system.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from typing import Any, Final
 from gostore.system.package_root import PACKAGE_ROOT
 
 MEMORY_BYTES_MAX: Final = 1 << 30
-"""Of a student's process, all that it maps."""
+"""The address space limit of a sandbox process, in bytes."""
 
 FILES_MAX: Final = 64
 
 NOBODY: Final = 65_534
-"""The user and the group without rights, on every Linux."""
+"""The ID of the unprivileged user and group ``nobody`` on Linux."""
 
 _NO_NEW_PRIVS: Final = 38
 _DEATH_SIGNAL: Final = 1
@@ -37,17 +37,17 @@ _SET_SECCOMP: Final = 22
 _FILTER: Final = 2
 _SIGKILL: Final = 9
 
-# Landlock: its system calls have the same numbers on all machines.
+# Landlock's system calls have the same numbers on all architectures.
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
 _EXECUTE, _READ_FILE, _READ_DIR = 1 << 0, 1 << 2, 1 << 3
 _FILE_RIGHTS: Final = {1: (1 << 13) - 1, 2: (1 << 14) - 1, 3: (1 << 15) - 1, 5: (1 << 16) - 1}
-"""From which version of Landlock on which rights exist."""
+"""Maps a Landlock ABI version to the mask of file access rights that exist from that version on."""
 
 LANDLOCK_VERSION_MAX: Final = 6
-"""Later versions are used as this one."""
+"""The newest Landlock ABI version that this module knows. Later versions are treated as this one."""
 
-# What the filter allows: (x86-64, arm64); None where a machine lacks the call. All others are refused, also those that
-# later kernels will have: a class computes, reads what Landlock leaves open, and talks through pipes that it was given.
+# The allowed system calls, as (x86-64, arm64) numbers; None if an architecture lacks the call. All others are denied,
+# including those of future kernels: a class only computes, reads what Landlock permits, and uses its existing pipes.
 _CALLS: Final[dict[str, tuple[int | None, int | None]]] = {
     "read": (0, 63), "write": (1, 64), "readv": (19, 65), "writev": (20, 66), "pread64": (17, 67), "lseek": (8, 62),
     "close": (3, 57), "dup": (32, 23), "dup2": (33, None), "dup3": (292, 24), "pipe": (22, None), "pipe2": (293, 59),
@@ -68,7 +68,7 @@ _CALLS: Final[dict[str, tuple[int | None, int | None]]] = {
     "rt_sigaction": (13, 134), "rt_sigprocmask": (14, 135), "rt_sigpending": (127, 136), "rt_sigreturn": (15, 139),
     "rt_sigtimedwait": (128, 137), "rt_sigsuspend": (130, 133), "sigaltstack": (131, 132), "alarm": (37, None),
     "getitimer": (36, 102), "setitimer": (38, 103),
-    # what it may know
+    # clocks, information about the process and the system, and exit
     "clock_gettime": (228, 113), "clock_getres": (229, 114), "gettimeofday": (96, 169), "time": (201, None),
     "times": (100, 153), "getrusage": (98, 165), "getrlimit": (97, 163), "sysinfo": (99, 179), "uname": (63, 160),
     "getrandom": (318, 278), "sched_getaffinity": (204, 123), "getcpu": (309, 168), "getpid": (39, 172),
@@ -77,47 +77,51 @@ _CALLS: Final[dict[str, tuple[int | None, int | None]]] = {
     "getresuid": (118, 148), "getresgid": (120, 150), "arch_prctl": (158, None), "rseq": (334, 293),
     "exit": (60, 93), "exit_group": (231, 94),
 }  # fmt: skip
-# Allowed if their argument (counted from 0) has none of these bits.
+# Allowed if the given argument (counted from 0) has none of these bits set.
 _CALLS_WITHOUT: Final[dict[str, tuple[int | None, int | None, int, int]]] = {
     name: (x86, arm, argument, os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC)
     for name, x86, arm, argument in (("open", 2, None, 1), ("openat", 257, 56, 2))
 }
-# Allowed if their argument is one of these.
+# Allowed if the given argument has one of these values.
 _CALLS_WITH: Final[dict[str, tuple[int, int, int, tuple[int, ...]]]] = {
-    # duplicate, and flags; not who gets the signals of a file, and no locks or leases that others would wait for
+    # duplication and flags; not signal ownership, nor locks or leases that could block other processes
     "fcntl": (72, 25, 1, (0, 1, 2, 3, 4, 1030)),
-    # of a terminal: is it one, and its size; of any file: how much can be read, flags. Not a file's attributes
+    # terminal detection and size; readable bytes and flags of any file; not a file's attributes
     "ioctl": (16, 29, 1, (0x5401, 0x802C542A, 0x5413, 0x541B, 0x5421, 0x5450, 0x5451)),
 }
 _NEWEST: Final = 470
-"""The first number that no call had when this list was made. What is newer does not exist for the class, as on an older
-kernel, so that libraries do without it."""
+"""The first system call number that was unassigned when the allowlist was written.
+
+Newer calls fail with ``ENOSYS``, as on an older kernel, so that libraries fall back to older calls.
+"""
 
 _MACHINES: Final = {"x86_64": (0, 0xC000003E), "aarch64": (1, 0xC00000B7)}
-"""Machine -> column of :data:`_CALLS`, and its name in the filter."""
+"""Maps a CPU architecture to its column in :data:`_CALLS` and its ``AUDIT_ARCH`` value in the filter."""
 
 
 def confine() -> list[str]:
-    """Lock this process in. Returns what this system could not do, in words; nothing on a current Linux."""
+    """Sandbox this process. Return a description of each protection that is unavailable; none on a current Linux."""
     root = _leave_root()
     missing = _limits()
     if sys.platform != "linux":
-        return [*missing, *root, "files and the network are not closed off (that needs Linux)"]
+        return [*missing, *root, "file and network access is not restricted (that needs Linux)"]
     libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(_DEATH_SIGNAL, _SIGKILL, 0, 0, 0)
     if libc.prctl(_NO_NEW_PRIVS, 1, 0, 0, 0):
-        return [*missing, "this system lets a process gain rights"]
-    if not _close_files(libc):
-        missing += ["files are not closed off (that needs Linux 5.13 with Landlock)", *root]
-    if not _close_calls(libc):
-        missing.append("the network and other processes are not closed off (that needs seccomp on x86-64 or arm64)")
+        return [*missing, "the process cannot be prevented from gaining privileges"]
+    if not _apply_landlock(libc):
+        missing += ["file access is not restricted (that needs Linux 5.13 with Landlock)", *root]
+    if not _apply_seccomp(libc):
+        missing.append(
+            "access to the network and to processes is not restricted (that needs seccomp on x86-64 or arm64)"
+        )
     return missing
 
 
 def _leave_root() -> list[str]:
-    """Become another user if this is root, as in containers of learning platforms; if that fails, why.
+    """Drop root privileges, which are usual in the containers of learning platforms. Return the reason if that fails.
 
-    Where Landlock is missing, root could read and change every file.
+    Without Landlock, root could read and modify every file.
     """
     if not hasattr(os, "geteuid") or os.geteuid() != 0:
         return []
@@ -133,9 +137,11 @@ def _leave_root() -> list[str]:
 
 
 def _open_to_all(path: str) -> bool:
-    place = Path(os.path.realpath(path))
-    needed = 0o5 if place.is_dir() else 0o4
-    return place.stat().st_mode & needed == needed and all(parent.stat().st_mode & 0o1 for parent in place.parents)
+    resolved = Path(os.path.realpath(path))
+    needed = 0o5 if resolved.is_dir() else 0o4
+    return resolved.stat().st_mode & needed == needed and all(
+        parent.stat().st_mode & 0o1 for parent in resolved.parents
+    )
 
 
 def _limits() -> list[str]:
@@ -153,12 +159,12 @@ def _limits() -> list[str]:
     return missing
 
 
-HIDDEN: Final = str(PACKAGE_ROOT / "_materials")
-"""The solutions of an installed GoStore lie among the packages."""
+HIDDEN: Final = str(Path(__file__).parents[1] / "_materials")
+"""The directory of the bundled lab solutions. It is among the installed packages, so the sandbox must exclude it."""
 
 
 def readable() -> list[str]:
-    """What the interpreter itself needs: the standard library, installed packages and shared libraries."""
+    """Return the paths that the interpreter must read: the standard library, packages and shared libraries."""
     paths = [sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")]
     paths += [entry for entry in sys.path if entry.endswith(("site-packages", "dist-packages", "lib-dynload"))]
     paths += [str(Path(sys.base_prefix) / "lib"), str(PACKAGE_ROOT)]
@@ -166,7 +172,7 @@ def readable() -> list[str]:
     return [path for path in dict.fromkeys(paths) if os.path.exists(path)]
 
 
-def _close_files(libc: Any) -> bool:
+def _apply_landlock(libc: Any) -> bool:
     version = libc.syscall(_CREATE_RULESET, None, 0, 1)
     if version < 1:
         return False
@@ -179,16 +185,19 @@ def _close_files(libc: Any) -> bool:
         return False
     for path, allowed in _openings(readable()):
         with contextlib.suppress(OSError):
-            place = os.open(path, os.O_PATH | os.O_CLOEXEC)
-            libc.syscall(_ADD_RULE, rules, 1, struct.pack("=Qi", allowed, place), 0)
-            os.close(place)
+            descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+            libc.syscall(_ADD_RULE, rules, 1, struct.pack("=Qi", allowed, descriptor), 0)
+            os.close(descriptor)
     closed = libc.syscall(_RESTRICT_SELF, rules, 0) == 0
     os.close(rules)
     return bool(closed)
 
 
 def _openings(paths: Iterable[str]) -> Iterator[tuple[str, int]]:
-    """Each path with its rights. A folder that holds what is hidden can be listed, and read but for that."""
+    """Yield each path with its Landlock rights, excluding :data:`HIDDEN`.
+
+    A directory that contains the hidden one can only be listed; its other entries get their own rules.
+    """
     for path in map(os.path.realpath, paths):
         if path == os.path.realpath(HIDDEN):
             continue
@@ -203,7 +212,7 @@ class _Program(ctypes.Structure):
     _fields_ = (("length", ctypes.c_ushort), ("filter", ctypes.c_void_p))
 
 
-def _close_calls(libc: Any) -> bool:
+def _apply_seccomp(libc: Any) -> bool:
     machine = _MACHINES.get(platform.machine())
     if machine is None or ctypes.sizeof(ctypes.c_void_p) != 8:
         return False
@@ -213,7 +222,7 @@ def _close_calls(libc: Any) -> bool:
     kill, allow = 0x80000000, 0x7FFF0000
     load, skip, equal, least, any_bit, back = 0x20, 0x05, 0x15, 0x35, 0x45, 0x06
     lines = [
-        (load, 0, 0, 4), (equal, 1, 0, architecture), (back, 0, 0, kill),  # another architecture numbers its calls anew
+        (load, 0, 0, 4), (equal, 1, 0, architecture), (back, 0, 0, kill),  # other architectures use other numbers
         (load, 0, 0, 0),
     ]  # fmt: skip
     lines += [(equal, len(numbers) - index, 0, number or 0) for index, number in enumerate(numbers)]
@@ -228,7 +237,7 @@ def _close_calls(libc: Any) -> bool:
         lines += [(equal, 0, len(values) + 3, (x86, arm)[column]), (load, 0, 0, 16 + 8 * argument)]
         lines += [(equal, len(values) - index, 0, value) for index, value in enumerate(values)]
         lines += [(back, 0, 0, refuse), (back, 0, 0, allow)]
-    lines += [(least, 0, 1, 0x40000000), (back, 0, 0, refuse)]  # x32 numbers its calls anew, too
+    lines += [(least, 0, 1, 0x40000000), (back, 0, 0, refuse)]  # the x32 ABI also uses other numbers
     lines += [(least, 0, 1, _NEWEST), (back, 0, 0, unknown), (back, 0, 0, refuse)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *line) for line in lines))
     program = _Program(len(lines), ctypes.addressof(code))

@@ -1,12 +1,12 @@
-// Moves the bars of gostore/lab/drawing.py. The kernel draws: after each move it judges the history and sends the next
-// picture. Joined with places.js and small.js of gostore/viz.
+// The front end of the history editor in gostore/lab/drawing.py. After each move, the kernel checks the history and
+// sends a new SVG. This file is concatenated with places.js and small.js of gostore/viz.
 
 const SPAN = 12;
 const STEP = 0.5;
 const CLIENT = 0, BEGIN = 3, END = 4;
 const endOf = (bar) => bar[END] ?? SPAN;
 
-// The bar, moved by `by`, as far as the edges and the client's other operations allow.
+// Return the bars with one bar or end moved by `by`, clamped to the axis and to the client's other operations.
 function moved(bars, index, end, by) {
   const bar = [...bars[index]];
   const others = bars.filter((other, i) => i !== index && other[CLIENT] === bar[CLIENT]);
@@ -47,7 +47,7 @@ function show(model, element) {
     model.set("drawn", bars);
     model.save_changes();
   };
-  // The picture is replaced while a bar is being dragged, so the root listens.
+  // The SVG is replaced during a drag, so the listeners are on the root element.
   root.addEventListener("pointerdown", (event) => {
     const bar = event.target.dataset?.bar;
     if (bar === undefined) return;
@@ -67,7 +67,7 @@ function show(model, element) {
     const index = event.target.dataset?.focus;
     if (by === undefined || index === undefined) return;
     event.preventDefault();
-    event.stopPropagation(); // the notebook would go to another cell
+    event.stopPropagation(); // otherwise the notebook would select another cell
     set(moved(model.get("drawn"), Number(index), event.shiftKey ? "end" : undefined, by));
   });
   root.addEventListener("focusout", (event) => {

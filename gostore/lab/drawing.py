@@ -1,9 +1,9 @@
-"""A history drawn by hand: operations as bars that can be moved, with the verdict beside them.
+"""An interactive history editor that shows operations as draggable bars, with a live linearizability verdict.
 
-``gs.lab.bars([("Ann", "write", 1, 0, 4), ("Bob", "read", 1, 2, 6)])``: who, what, the value that was written or read,
-and when the operation began and ended. Is the register linearizable? The judge is that of :func:`gostore.check.check`;
-the dots, one moment for each operation, are an order that explains every result (Herlihy and Wing, "Linearizability",
-TOPLAS 12(3), 1990, section 1).
+In ``gs.lab.bars([("Ann", "write", 1, 0, 4), ("Bob", "read", 1, 2, 6)])``, each tuple gives the client, the operation,
+the value written or read, and the start and end time. :func:`gostore.check.check` decides whether the register is
+linearizable. If it is, dots mark one linearization point per operation, in an order that explains every result (Herlihy
+and Wing, "Linearizability", TOPLAS 12(3), 1990, section 1).
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ from gostore.viz.still import live_image
 
 BARS_MAX: Final = 12
 SPAN: Final = 12.0
-"""The length of a drawing; an operation that never ended reaches the end of it."""
+"""The length of the time axis. An operation that never returned extends to its end."""
 
 LEFT, UNIT, ROW, HEAD = 76, 54, 46, 40
-"""Pixels: names, one unit of time, a client's line, the verdict above."""
+"""Layout sizes in pixels: the column of names, one unit of time, a client's row, and the header with the verdict."""
 
 
 class Bar(NamedTuple):
-    """One operation on one register. ``end`` None: its outcome is unknown."""
+    """One read or write of a register, drawn as a bar. ``end`` is None if its outcome is unknown."""
 
     client: str
     kind: str
@@ -43,14 +43,14 @@ class Bar(NamedTuple):
 
 
 class Bars(Placed):
-    """See :func:`bars`. ``history``: what is drawn now; ``answer``: the verdict on it."""
+    """The widget that :func:`bars` returns. ``history`` is the history as drawn now, and ``answer`` is its verdict."""
 
     _esm = small(Path(__file__).with_name("drawing.js"))
     _css = "gostore-view .gs-bars svg, .gs-bars svg { max-width: 100%; touch-action: none; user-select: none; }"
     drawn: Any = traitlets.List().tag(sync=True)
     svg = traitlets.Unicode().tag(sync=True)
     settled = traitlets.Int(0).tag(sync=True)
-    """How often a move has ended: only then is the cell's output written anew, which would end a move."""
+    """The number of completed drags. The cell's output is rewritten only after a drag, as rewriting would abort it."""
 
     def __init__(self, given: Sequence[Bar]) -> None:
         super().__init__(drawn=[list(bar) for bar in given])
@@ -68,19 +68,19 @@ class Bars(Placed):
 
     @property
     def history(self) -> History:
-        """Bars that touch overlap: either may have come first."""
-        found = History("register")
+        """The drawn operations as a history. Bars that touch count as concurrent, so either may take effect first."""
+        history = History("register")
         open_bars: dict[int, Any] = {}
         moments = [(bar.begin, 0, index) for index, bar in enumerate(self.operations)]
         moments += [(bar.end, 1, index) for index, bar in enumerate(self.operations) if bar.end is not None]
         for time, ends, index in sorted(moments):
             bar = self.operations[index]
             if ends:
-                found.ok(open_bars[index], None if bar.kind == "write" else bar.value, time_s=time)
+                history.ok(open_bars[index], None if bar.kind == "write" else bar.value, time_s=time)
             else:
                 argument = bar.value if bar.kind == "write" else None
-                open_bars[index] = found.invoke(bar.client, bar.kind, None, argument, time_s=time)
-        return found
+                open_bars[index] = history.invoke(bar.client, bar.kind, None, argument, time_s=time)
+        return history
 
     def _judge(self) -> None:
         self.answer = check(self.history)
@@ -95,21 +95,22 @@ class Bars(Placed):
 
 
 def bars(what: Iterable[Sequence[Any]] | History, key: Any = None) -> Bars:
-    """Draw operations on one register, or a recorded history (``cluster.history``) of at most twelve.
+    """Draw up to twelve operations on one register as draggable bars, and check them for linearizability.
 
-    ``what``: tuples (client, "write" or "read", value, begin, end), times from 0 to 12. Of a history, ``key`` says
-    which register; its bars stand in the order in which operations began and ended, not at their times.
+    ``what`` is a recorded history (``cluster.history``), or tuples (client, "write" or "read", value, begin, end) with
+    times from 0 to 12. For a history, ``key`` selects the register, and the bars show the order of invocations and
+    returns rather than their real times.
 
     >>> gs.lab.bars([("Ann", "write", 1, 0, 4), ("Bob", "read", 1, 2, 6)])
     """
-    found = _recorded(what, key) if isinstance(what, History) else [_bar(given) for given in what]
-    if not 1 <= len(found) <= BARS_MAX:
-        raise BadRequest(f"{len(found)} operations: a drawing has 1 to {BARS_MAX}")
-    for index, bar in enumerate(found):
-        for other in found[:index]:
+    operations = _recorded(what, key) if isinstance(what, History) else [_bar(row) for row in what]
+    if not 1 <= len(operations) <= BARS_MAX:
+        raise BadRequest(f"{len(operations)} operations: a drawing must have 1 to {BARS_MAX}")
+    for index, bar in enumerate(operations):
+        for other in operations[:index]:
             if bar.client == other.client and bar.begin < _end(other) and other.begin < _end(bar):
                 raise BadRequest(f"{bar.client} does two things at once: give one of them another name")
-    return Bars(found)
+    return Bars(operations)
 
 
 def _bar(given: Sequence[Any]) -> Bar:
@@ -127,7 +128,7 @@ def _recorded(history: History, key: Any) -> list[Bar]:
     if not operations and key is None:
         keys = sorted({str(operation.key) for operation in as_model(history, "register")})
         raise BadRequest(f"say which register: key= one of {', '.join(keys)}")
-    operations = [o for o in operations if o.kind == "write" or o.outcome is Outcome.OK]  # an open read says nothing
+    operations = [o for o in operations if o.kind == "write" or o.outcome is Outcome.OK]  # a pending read has no effect
     moments = sorted(o.invoked for o in operations)
     moments = sorted(moments + [o.returned or 0 for o in operations if _returned(o)])
     at = {moment: round(index * (SPAN - 1) / max(len(moments) - 1, 1), 2) for index, moment in enumerate(moments)}
@@ -147,9 +148,9 @@ def _end(bar: Bar) -> float:
 
 
 def order_of(operations: Sequence[Bar], initial: Any = None) -> list[int] | None:
-    """Indexes of the operations in an order that explains every result, or None (Wing and Gong, 1993).
+    """Return the indexes of the operations in a valid linearization, or None if there is none (Wing and Gong, 1993).
 
-    An operation may come next when none of the others ended before it began; one that never ended may be left out.
+    An operation may come next if no remaining operation ended before it began. One that never ended may be omitted.
     """
     tried: set[tuple[frozenset[int], str]] = set()
 
@@ -165,15 +166,18 @@ def order_of(operations: Sequence[Bar], initial: Any = None) -> list[int] | None
             if bar.begin > first_end or (bar.kind == "read" and bar.value != value):
                 continue
             after = bar.value if bar.kind == "write" else value
-            if (found := search(left - {index}, after, [*done, index])) is not None:
-                return found
+            if (order := search(left - {index}, after, [*done, index])) is not None:
+                return order
         return None
 
     return search(frozenset(range(len(operations))), initial, [])
 
 
 def _svg(operations: Sequence[Bar], order: list[int] | None, sentence: str) -> str:
-    """The picture. What can be moved has ``data-bar``, and its ends ``data-end``, for ``drawing.js``."""
+    """Render the history as SVG.
+
+    ``drawing.js`` finds draggable parts by ``data-bar`` and their ends by ``data-end``.
+    """
     clients = list(dict.fromkeys(bar.client for bar in operations))
     width, height = LEFT + int(SPAN * UNIT) + 16, HEAD + ROW * len(clients) + 26
     color = OKABE_ITO[2] if order is not None else DROP

@@ -1,7 +1,7 @@
-"""``gs.lab("07").watch(Turn)``: the marks and the first failure, renewed whenever the class has changed.
+"""Regrade a notebook's class whenever it changes, as ``gs.lab("07").watch(Turn)`` does.
 
-After each cell, the class of that name is read again, with everything it uses. If its text has changed, it is graded
-again, and the output of the cell with ``watch`` is replaced.
+After each cell runs, the class of that name is captured again with its dependencies. If its source has changed, it is
+graded again, and the output of the cell that called ``watch`` is replaced.
 """
 
 from __future__ import annotations
@@ -22,10 +22,13 @@ if TYPE_CHECKING:
 
 
 class Following:
-    """``marks``: the latest. Ends with :meth:`close`, and when the same lab is watched again."""
+    """Regrades a notebook's class whenever it changes, and displays the result. ``marks`` is the latest grade.
+
+    It stops when :meth:`close` is called or the same lab is watched again.
+    """
 
     _open: ClassVar[dict[str, Following]] = {}
-    """Lab -> who follows it: the output of a cell that is run again is gone."""
+    """Maps a lab's name to its active watcher. One is enough, as rerunning the cell discards the previous output."""
 
     def __init__(self, lab: OpenLab, cls: type) -> None:
         from IPython.core.interactiveshell import InteractiveShell
@@ -46,7 +49,7 @@ class Following:
             self._shell.events.register("post_run_cell", self._look)
 
     def close(self) -> None:
-        """Follow the class no longer; what is shown stays. Safe to call twice."""
+        """Stop watching the class, leaving the current output in place. Calling it again has no effect."""
         shell, self._shell = self._shell, None
         if shell is not None:
             shell.events.unregister("post_run_cell", self._look)
@@ -57,7 +60,7 @@ class Following:
             still.show(self._bundle, self._place, update=True)
 
     def _renew(self, cls: type) -> bool:
-        """Whether there was anything new."""
+        """Regrade the class if its source has changed, and return whether the output needs updating."""
         try:
             source = policy_source(cls)
             if source == self._source:
@@ -69,12 +72,12 @@ class Following:
             self._table = Table(marks)
             failed = next(filter(marks.way_to, marks.checks), None)
             diagram = Diagram(marks.show(failed)).still() if failed is not None else ""
-            note = f"One seed for each check, so that it is quick; grade() takes {self._lab.lab.seeds}."
+            note = f"For speed, each check ran with one seed; grade() uses {self._lab.lab.seeds}."
             self._bundle = {
                 "text/plain": f"{marks!r}\n{note}",
                 "text/html": f"{self._table.still()}<p>{escape(note)}</p>{diagram}",
             }
-        except GoStoreError as error:  # the class may be half written
+        except GoStoreError as error:  # the class may be unfinished
             self._source = None
             self._bundle = {"text/plain": error.message, "text/html": f"<pre>{escape(error.message)}</pre>"}
         return True

@@ -1,7 +1,7 @@
-"""Marks in nbgrader's database, from which it shows them to teachers and writes the feedback for students.
+"""Write grades to nbgrader's database, from which it shows them to teachers and generates feedback for students.
 
-nbgrader runs the checks in the student's own kernel, where a cell can change what they see. These marks replace those,
-as if the teacher had typed them.
+nbgrader runs the checks in the student's own kernel, where a cell could tamper with them. The grades written here
+override those results, as if the teacher had entered them manually.
 """
 
 from __future__ import annotations
@@ -18,39 +18,40 @@ from gostore.lab.students import nbgrader_place
 
 
 def open_gradebook(file: Path) -> Any:
-    """Raises ``NotSupported`` without nbgrader, and ``BadRequest`` for a file that is no database of it.
+    """Open an existing nbgrader gradebook.
 
-    nbgrader adds its tables to any database, and a course to one that has none of this name. So look first.
+    The file is first inspected read-only, because nbgrader would add its tables and a course to any database. Raises
+    ``NotSupported`` if nbgrader is not installed, and ``BadRequest`` if the file is not a gradebook with a course.
     """
     try:
         from nbgrader.api import Gradebook
         from sqlalchemy.engine import URL
     except ImportError:
-        raise NotSupported("nbgrader is not installed here: run this where it is") from None
+        raise NotSupported("nbgrader is not installed here: run this command in an environment that has it") from None
     try:
         with closing(sqlite3.connect(f"{file.absolute().as_uri()}?mode=ro", uri=True)) as database:
             course = database.execute("SELECT id FROM course").fetchone()
     except sqlite3.Error as error:
-        raise BadRequest(f"{file}: this is no gradebook.db of nbgrader: {error}") from None
+        raise BadRequest(f"{file}: this is not an nbgrader gradebook.db: {error}") from None
     if course is None:
         raise BadRequest(f"{file}: it has no course yet; run `nbgrader autograde` first")
     return Gradebook(URL.create("sqlite", database=str(file.absolute())), course_id=course[0])
 
 
 def fill_gradebook(rows: Iterable[Row], gradebook: Any) -> list[str]:
-    """Put the points there, and close it. Returns a line on all, and one for each file that is not known there."""
+    """Write the points to the gradebook and close it. Return a summary line, and one line per unknown submission."""
     from nbgrader.api import MissingEntry
 
     filled, unknown = 0, []
     with gradebook:
         for row in rows:
             file = Path(row.file)
-            place = nbgrader_place(file)
+            location = nbgrader_place(file)
             try:
-                if place is None:
+                if location is None:
                     raise MissingEntry
                 grades = [
-                    gradebook.find_grade(check.name, file.stem, place.assignment, place.student)
+                    gradebook.find_grade(check.name, file.stem, location.assignment, location.student)
                     for check in row.grade.checks
                 ]
                 for grade, check in zip(grades, row.grade.checks, strict=True):

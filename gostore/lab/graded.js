@@ -1,17 +1,18 @@
-// The table of gostore/lab/graded.py. Joined with places.js and small.js of gostore/viz.
+// The front end of the grade table in gostore/lab/graded.py.
+// This file is concatenated with places.js and small.js of gostore/viz.
 
 const HIDE = "Hide it";
 
 function show(model, element) {
   const root = make("div", { class: "gs-graded" }, make("p", {}, make("b", {}, model.get("head"))));
   const table = make("table", {});
-  const places = new Map(); // check -> where its diagram appears
+  const places = new Map(); // check name -> its buttons and the cell for its diagram
   for (const row of model.get("rows")) {
     const [result, ...more] = row.told;
     const told = make("td", {}, make("span", {}, result), ...more.map((part) => make("i", {}, part)));
     if (row.call) {
       const place = make("td", { colspan: 3 });
-      const buttons = new Map(); // what the kernel is asked for -> its button
+      const buttons = new Map(); // type of request to the kernel -> its button
       places.set(row.name, { buttons, place });
       const open = [["see", "Show the failure", row.call]];
       if (model.get("plays")) open.push(["play", "Play it", "Walk through the failure, and try another order"]);
@@ -40,7 +41,7 @@ function show(model, element) {
     const { check, what, html } = model.get("shown");
     const { buttons, place } = places.get(check) ?? {};
     if (!place) return;
-    place.innerHTML = html; // the kernel's own output, like any cell's
+    place.innerHTML = html; // trusted, like any other output of the kernel
     for (const button of buttons.values()) button.disabled = false;
     buttons.get(what).textContent = HIDE;
   });

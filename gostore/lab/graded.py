@@ -1,4 +1,4 @@
-"""The marks of a lab in a notebook: a table that says what failed, with buttons that show and play each failure."""
+"""Display a lab's grade in a notebook, as a table of results with buttons to show or replay each failure."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ SAME: Final = "the same as above"
 FAILED: Final = " failed in "
 
 Show = Callable[[CheckResult], Any]
-"""Makes something of the run in which a check failed: a diagram, or a game."""
+"""A function that turns the run of a failed check into a diagram or a game."""
 
 
 @dataclass(frozen=True, slots=True, repr=False, kw_only=True)
 class GradedHere(Grade):
-    """A grade that shows itself.
+    """A grade that displays itself as a table in a notebook.
 
-    ``show``: draws the run of a failed check; ``play``: opens it as a game; ``call``: the first as text, empty without
-    a run; ``more``: what to do after full marks.
+    ``show`` draws the run of a failed check, and ``play`` opens that run as a game. ``call`` returns the source of the
+    corresponding ``show`` call, or an empty string if there is no run. ``more`` suggests what to do after a full score.
     """
 
     show: Show = field(compare=False)
@@ -48,25 +48,28 @@ class GradedHere(Grade):
         return "\n".join([*lines, *self.remarks, *([self.more] if self.is_full else [])])
 
     def way_to(self, check: CheckResult) -> str:
-        """The call that shows the failure of a check; empty where no run has failed."""
+        """Return the source of the call that shows a check's failure, or an empty string if no run has failed."""
         failed = check.message and check.missing and check.message != GIVEN and check.hint != NOT_RUN
         return self.call(check) if failed else ""
 
     def rows(self) -> list[list[str]]:
-        """What the table says of each check. What several have in common is said once: an error ends most of them."""
+        """Return the lines of text for each check.
+
+        A repeated message appears once, since one error can fail many checks.
+        """
         rows: list[list[str]] = []
         seen: set[str] = set()
         for check in self.checks:
-            what = check.message.partition(FAILED)[2] or check.message  # whichever node it was
-            figure = f", with {check.value:g}" if check.value is not None else ""
+            what = check.message.partition(FAILED)[2] or check.message  # ignore which node failed
+            metric = f", with {check.value:g}" if check.value is not None else ""
             again = check.message not in ("", GIVEN) and what in seen
-            rows.append([SAME] if again else check.told or [f"passed{figure}"])
+            rows.append([SAME] if again else check.told or [f"passed{metric}"])
             seen.add(what)
         return rows
 
     @property
     def is_full(self) -> bool:
-        """Whether nothing is missing."""
+        """Whether no points were lost."""
         return not any(check.missing for check in self.checks)
 
     def _ipython_display_(self) -> None:
@@ -74,7 +77,7 @@ class GradedHere(Grade):
 
 
 class Table(Placed):
-    """The table of a :class:`GradedHere`; its buttons ask the kernel for a diagram."""
+    """The widget that displays a :class:`GradedHere`. Its buttons request a diagram or a game from the kernel."""
 
     _esm = small(Path(__file__).with_name("graded.js"))
     _css = Path(__file__).with_name("graded.css").read_text(encoding="utf-8")
@@ -82,23 +85,23 @@ class Table(Placed):
     rows: Any = traitlets.List().tag(sync=True)
     notes: Any = traitlets.List(traitlets.Unicode()).tag(sync=True)
     shown = traitlets.Dict().tag(sync=True)
-    """``{"check", "what", "html", "number"}`` of the failure that was asked for last."""
+    """The failure that was requested last, as ``{"check", "what", "html", "number"}``."""
     plays = traitlets.Bool().tag(sync=True)
-    """Whether a game can be opened inside of the table."""
+    """Whether the front end can open a game inside the table."""
 
     def __init__(self, grade: GradedHere) -> None:
         self._grade = grade
         self._games: list[Any] = []
-        """Those that were opened: a widget that nobody refers to ends."""
+        """The games opened so far. These references keep their widgets alive."""
         super().__init__(
             head=f"{grade.points} of {grade.points_max} points",
             rows=[
                 {
                     "name": check.name, "words": _words(check), "points": f"{check.points} / {check.points_max}",
-                    "told": told, "call": "" if told == [SAME] else grade.way_to(check),
+                    "told": feedback, "call": "" if feedback == [SAME] else grade.way_to(check),
                     "passed": not check.missing,
                 }
-                for check, told in zip(grade.checks, grade.rows(), strict=True)
+                for check, feedback in zip(grade.checks, grade.rows(), strict=True)
             ],
             plays=mounts(),
             notes=[*grade.remarks, *([grade.more] if grade.is_full and grade.more else [])],
@@ -113,13 +116,13 @@ class Table(Placed):
             return
         try:
             html = Diagram(self._grade.show(check)).still() if what == "see" else self._game(self._grade.play(check))
-        except Exception as error:  # the reader's class may do anything
+        except Exception as error:  # the student's class may raise anything
             html = f"<pre>{escape(str(error))}</pre>"
-        number = self.shown.get("number", 0) + 1  # the page also hears of an answer that is the same once more
+        number = self.shown.get("number", 0) + 1  # so that an identical reply still counts as a change
         self.shown = {"check": check.name, "what": what, "html": html, "number": number}
 
     def _game(self, game: Any) -> str:
-        """Where the page puts the game: its model finds this element, as it finds that of a cell's output."""
+        """Keep ``game`` alive and return the placeholder HTML into which the page mounts it, as for a cell's output."""
         self._games.append(game)
         return live(game.place, "")
 
@@ -127,10 +130,10 @@ class Table(Placed):
         lines = []
         for row in self.rows:
             result, *more = map(escape, row["told"])
-            told = "".join([result.replace("\n", "<br>"), *(f"<br><i>{part}</i>" for part in more)])
+            feedback = "".join([result.replace("\n", "<br>"), *(f"<br><i>{part}</i>" for part in more)])
             call = f"<br><code>{escape(row['call'])}</code>" if row["call"] else ""
             cells = f"<td>{escape(row['points'])}</td><td>{escape(row['words'])}</td>"
-            lines.append(f'<tr>{cells}<td style="text-align:left">{told}{call}</td></tr>')
+            lines.append(f'<tr>{cells}<td style="text-align:left">{feedback}{call}</td></tr>')
         notes = "".join(f"<p>{escape(note)}</p>" for note in self.notes)
         return live(self.place, f"<p><b>{escape(self.head)}</b></p><table>{''.join(lines)}</table>{notes}")
 

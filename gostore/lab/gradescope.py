@@ -1,8 +1,9 @@
-"""A lab as an autograder of Gradescope: a zip ready for upload, and what runs there for each submission.
+"""Package a lab as a Gradescope autograder, and grade each submission inside that autograder.
 
-The layout is Gradescope's (gradescope-autograders.readthedocs.io, "Autograder Specifications"): the zip is unpacked to
-``/autograder/source``, ``setup.sh`` runs once, ``run_autograder`` for each submission. The zip holds GoStore itself, so
-the same version grades there and here. ``AUTOGRADER=/tmp/try`` instead of ``/autograder`` tries it out at home.
+The layout follows gradescope-autograders.readthedocs.io, "Autograder Specifications": the zip file is unpacked to
+``/autograder/source``, ``setup.sh`` runs once, and ``run_autograder`` runs for each submission. The zip file contains
+GoStore itself, so the same version grades there and locally. To test it locally, set ``AUTOGRADER=/tmp/try`` to use
+that directory instead of ``/autograder``.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from gostore.lab.reports import Row, grade_files, write_gradescope
 from gostore.lab.students import read_secret, seed_of
 
 READERS: Final = ("ipython",)
-"""Notebooks with magics are read with it."""
+"""The extra packages that the autograder needs to read notebooks with magics."""
 
 _SETUP: Final = """#!/usr/bin/env bash
 # Runs once, when the autograder is built.
@@ -54,9 +55,9 @@ exec "$root/env/bin/python" -m gostore.lab.gradescope "$root"
 
 
 def pack(lab: Lab, target: Path, secret: Path | None = None) -> int:
-    """Write the zip; its size in bytes. ``secret``: each student gets seeds of their own.
+    """Write the autograder's zip file and return its size in bytes. With ``secret``, students get individual seeds.
 
-    Raises :class:`BadRequest` when the file exists.
+    Raises :class:`BadRequest` if ``target`` exists.
     """
     if target.exists():
         raise BadRequest(f"{target} exists; choose another name")
@@ -74,7 +75,7 @@ def pack(lab: Lab, target: Path, secret: Path | None = None) -> int:
         package = Path(gostore.__file__).parent
         for file in _sources(package):
             archive.write(file, Path("lib/gostore") / file.relative_to(package))
-        for file in _sources(lab.folder.parent):  # a lab may use another one's files
+        for file in _sources(lab.folder.parent):  # a lab may use files of another lab
             archive.write(file, Path("labs") / file.relative_to(lab.folder.parent))
     return target.stat().st_size
 
@@ -87,7 +88,7 @@ def _sources(folder: Path) -> Iterator[Path]:
 
 
 def _requirements() -> list[str]:
-    """What GoStore itself needs, as its package says."""
+    """Return GoStore's required dependencies, without extras, from its package metadata."""
     try:
         return [need for need in requires("gostore") or () if "extra ==" not in need]
     except PackageNotFoundError:
@@ -95,7 +96,7 @@ def _requirements() -> list[str]:
 
 
 def run(root: Path) -> None:
-    """Grade ``root/submission``. A results file exists from the first moment on, whatever happens then."""
+    """Grade ``root/submission``. A placeholder result is written first, so a results file exists even after a crash."""
     results, source = root / "results" / "results.json", root / "source"
     about = json.loads((source / "autograder.json").read_text(encoding="utf-8"))
     lab = load_lab(source / "labs", about["lab"])
@@ -112,7 +113,7 @@ def run(root: Path) -> None:
 
 
 def _student(root: Path) -> str:
-    """Who handed in; a group is known by all its members."""
+    """Return the sorted e-mail addresses of the student or group that submitted, or an empty string if unknown."""
     try:
         users = json.loads((root / "submission_metadata.json").read_text(encoding="utf-8"))["users"]
         return " ".join(sorted(str(user["email"]) for user in users))

@@ -1,4 +1,4 @@
-"""What students get of a lab, and the skeleton of a new one."""
+"""Create the handout that students get for a lab, and the skeleton of a new lab."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ PUBLIC: Final = ("README.md", "lab.toml", "checks.py")
 
 
 def handout(lab: Lab, target: Path) -> list[str]:
-    """Copy the public files to ``target/NAME``; their names. Raises :class:`BadRequest` when that is there."""
+    """Copy the lab's public files to ``target/NAME`` and return their names.
+
+    Raises :class:`BadRequest` if that folder exists.
+    """
     folder = target / lab.name
     if folder.exists():
         raise BadRequest(f"{folder} exists; name a new folder")
@@ -28,7 +31,7 @@ def handout(lab: Lab, target: Path) -> list[str]:
 
 
 def wrong_start(lab: Lab) -> list[str]:
-    """Why the notebook is no start: it lacks the class, or its class has points already."""
+    """Return the problems with a lab's starter notebook: it lacks the class, or its class already earns points."""
     file = lab.folder / f"{lab.name}.ipynb"
     if not file.is_file():
         return []

@@ -1,4 +1,4 @@
-"""Which files of a folder are submissions, as students, teachers and learning platforms arrange them."""
+"""Find the submissions in a folder, in the layouts that students, teachers and learning platforms use."""
 
 from __future__ import annotations
 
@@ -11,30 +11,33 @@ from gostore.lab.submissions import is_code, is_hidden, is_packed, is_typed
 
 
 def submissions_in(paths: Sequence[Path], lab: str = "") -> list[Path]:
-    """Files as given, and of folders every notebook and Python file, also if it is alone in a zip archive.
+    """Return the given files, and all notebooks and Python files in the given folders, including singly zipped ones.
 
-    Of a course of nbgrader, those that were handed in for the assignment ``lab``. A student of Moodle or Gradescope who
-    handed in neither a notebook nor a Python file is there with all files, so that the report names them.
+    From an nbgrader course, only the submissions for the assignment ``lab`` are returned. If a Moodle or Gradescope
+    student submitted neither a notebook nor a Python file, their other files are returned, so that the report names the
+    student.
 
-    Raises ``NotFound``, and :class:`BadRequest` when several assignments of a course could be meant.
+    Raises ``NotFound`` if a path is missing or nothing is found, and :class:`BadRequest` if the assignment is
+    ambiguous.
     """
-    found: list[Path] = []
+    submissions: list[Path] = []
     for path in paths:
         if path.is_dir():
-            found += _assignment(_inside(path / SUBMITTED if is_course(path) else path), lab)
+            submissions += _assignment(_inside(path / SUBMITTED if is_course(path) else path), lab)
         elif path.exists():
-            found.append(path)
+            submissions.append(path)
         else:
             raise NotFound(f"{path} does not exist")
-    if not found:
+    if not submissions:
         raise NotFound(f"no notebook and no Python file in {', '.join(map(str, paths))}")
-    return list({file.absolute(): file for file in found}.values())
+    return list({file.absolute(): file for file in submissions}.values())
 
 
 def left_out(paths: Sequence[Path], found: Sequence[Path]) -> list[Path]:
-    """What lies in these folders instead of a submission: the files of everyone of whom nothing was ``found``.
+    """Return the files in these folders that belong to students who have no submission in ``found``.
 
-    Platforms name the student, who is then among the submissions.
+    The result is empty for downloads from a learning platform, because :func:`submissions_in` already lists every
+    student there.
     """
     files = [file for path in paths if path.is_dir() and not is_course(path) for file in _visible(path)]
     if any(_student(file) or nbgrader_place(file) for file in files):
@@ -56,14 +59,14 @@ def _inside(folder: Path) -> list[Path]:
 
 
 def _student(file: Path) -> str:
-    """A platform's folder of one student or group; empty for other files."""
-    if (place := moodle_folder(file)) is not None:
-        return f"{place.name} {place.number}"
+    """Return an identifier of the Moodle or Gradescope student or group that submitted ``file``, or an empty string."""
+    if (folder := moodle_folder(file)) is not None:
+        return f"{folder.name} {folder.number}"
     return str(exported_folder(file) or "")
 
 
 def _others(files: Sequence[Path], served: set[str]) -> Iterator[Path]:
-    """What students handed in who have no notebook and no Python file; the text beside it only if there is no more."""
+    """Yield the files of students who submitted no code. Moodle's online text counts only if they submitted no file."""
     handed_in = [file for file in files if _student(file) not in {"", *served}]
     with_files = {_student(file) for file in handed_in if not is_typed(file)}
     for file in handed_in:
@@ -72,9 +75,9 @@ def _others(files: Sequence[Path], served: set[str]) -> Iterator[Path]:
 
 
 def _assignment(files: list[Path], lab: str) -> list[Path]:
-    """Of a course's submissions, those for one assignment."""
-    places = {file: nbgrader_place(file) for file in files}
-    names = sorted({place.assignment for place in places.values() if place is not None})
+    """Select the submissions for the assignment ``lab`` if ``files`` span several nbgrader assignments."""
+    locations = {file: nbgrader_place(file) for file in files}
+    names = sorted({location.assignment for location in locations.values() if location is not None})
     if len(names) < 2:
         return files
     if lab not in names:
@@ -82,4 +85,4 @@ def _assignment(files: list[Path], lab: str) -> list[Path]:
             f"these submissions are for {', '.join(names)}, and none of these assignments is called {lab}: "
             f"name the folders of one, such as {SUBMITTED}/*/{names[0]}"
         )
-    return [file for file, place in places.items() if place is None or place.assignment == lab]
+    return [file for file, location in locations.items() if location is None or location.assignment == lab]

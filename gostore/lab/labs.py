@@ -1,12 +1,12 @@
-"""Finds and reads labs: a folder ``labs/NN_name`` each.
+"""Find and load labs. Each lab is a folder ``labs/NN_name``.
 
-``lab.toml``::
+Its ``lab.toml`` looks like this::
 
     title = "One at a time: mutual exclusion"
     class_name = "Turn"
     kind = "protocol"        # or "class", the default
-    slot = "placement"       # a class that also fits a slot of the full system
-    seeds = 20               # how many a submission is graded on
+    slot = "placement"       # if the class also fits a policy slot of the store
+    seeds = 20               # the number of seeds that a submission is graded with
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from gostore.materials import folder
 KINDS: Final = ("class", "protocol")
 
 SCHEDULES: Final = "schedules"
-"""The kind of a lab whose submissions are schedules, which is made from another lab: see ``gostore.lab.breaking``."""
+"""The kind of a derived lab whose submissions are "Break it" schedules; see :mod:`gostore.lab.breaking`."""
 
 _FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int}
 
 
 @dataclass(frozen=True, slots=True)
 class Lab:
-    """One lab folder, read and validated."""
+    """A lab's validated settings and its checks, loaded from its folder."""
 
     folder: Path
     title: str
@@ -58,62 +58,62 @@ class Lab:
         return self.of_teacher("reference.py")
 
     def of_teacher(self, name: str) -> Path:
-        """A file that students do not get with the lab: in their copy, it is that of the installed GoStore."""
+        """Return the path of a teacher-only file. If the lab's folder lacks it, use the copy installed with GoStore."""
         own = self.folder / name
         installed = folder("labs") / self.name / name
         return own if own.exists() or not installed.exists() else installed
 
 
 def labs_folder(given: str | Path | None = None) -> Path:
-    """Where the labs are: as given, in the current directory or above it, or those that came with GoStore.
+    """Return the folder of labs: ``given``, else one in or above the current directory, else the one in GoStore.
 
-    Raises ``NotFound`` that says where it looked.
+    Raises ``NotFound``, naming the path, if that folder does not exist.
     """
     if given:
-        place = Path(given)
+        directory = Path(given)
     else:
-        place = next(filter(None, map(_labs_at, (Path.cwd(), *Path.cwd().parents))), None) or folder("labs")
-    if place.is_dir():
-        return place
-    raise NotFound(f"no labs in {place}; name their folder with --labs")
+        directory = next(filter(None, map(_labs_at, (Path.cwd(), *Path.cwd().parents))), None) or folder("labs")
+    if directory.is_dir():
+        return directory
+    raise NotFound(f"no labs in {directory}; name their folder with --labs")
 
 
-def _labs_at(place: Path) -> Path | None:
-    """``place`` is above a folder ``labs``, or is a teacher's own lab, as a student has it from a handout."""
-    if any((place / "labs").glob("*/lab.toml")):
-        return place / "labs"
-    own = (place / "lab.toml").is_file() and not (folder("labs") / place.name).is_dir()
-    return place.parent if own else None
+def _labs_at(directory: Path) -> Path | None:
+    """Return ``directory/labs`` if it holds labs, the parent if ``directory`` is a teacher's own lab, or None."""
+    if any((directory / "labs").glob("*/lab.toml")):
+        return directory / "labs"
+    own = (directory / "lab.toml").is_file() and not (folder("labs") / directory.name).is_dir()
+    return directory.parent if own else None
 
 
 def find_labs(where: Path) -> list[Lab]:
-    """All labs in a folder, by name."""
+    """Load all labs in a folder, sorted by name."""
     return [load_lab(where, entry.parent.name) for entry in sorted(where.glob("*/lab.toml"))]
 
 
 def find_lab(given: str | Path | None, name: str) -> Lab:
-    """The lab with this name in :func:`labs_folder`, or else of those that came with GoStore."""
-    place = labs_folder(given)
-    if not given and not _named(place, name) and _named(folder("labs"), name):
-        place = folder("labs")
-    return load_lab(place, name)
+    """Load the lab ``name`` from :func:`labs_folder`, falling back to the labs in GoStore if no folder is given."""
+    directory = labs_folder(given)
+    if not given and not _named(directory, name) and _named(folder("labs"), name):
+        directory = folder("labs")
+    return load_lab(directory, name)
 
 
-def _named(place: Path, name: str) -> list[str]:
-    names = sorted(entry.parent.name for entry in place.glob("*/lab.toml"))
+def _named(directory: Path, name: str) -> list[str]:
+    names = sorted(entry.parent.name for entry in directory.glob("*/lab.toml"))
     return [entry for entry in names if name in (entry, *entry.split("_", 1), entry.split("_")[0].lstrip("0"))]
 
 
 def load_lab(folder: Path, name: str) -> Lab:
-    """Read one lab; ``name`` may be its number (``01``, ``1``) or its name without the number.
+    """Load one lab. ``name`` is its folder's name, its number (``01`` or ``1``), or its name without the number.
 
-    Raises ``NotFound`` that names those that exist, and ``BadRequest`` for a ``lab.toml`` that cannot be right.
+    Raises ``NotFound``, listing the existing labs, and ``BadRequest`` if the lab's files are invalid.
     """
-    found = _named(folder, name)
-    if len(found) != 1:
+    matches = _named(folder, name)
+    if len(matches) != 1:
         names = ", ".join(sorted(entry.parent.name for entry in folder.glob("*/lab.toml")))
         raise NotFound(f"there is no lab {name!r} in {folder}; the labs are {names or 'none'}")
-    lab = folder / found[0]
+    lab = folder / matches[0]
     about = _about(lab / "lab.toml")
     checks = tuple(checks_of(load_module(lab, "checks")))
     if (lab / "hidden.py").is_file():
@@ -133,16 +133,17 @@ def _about(file: Path) -> dict[str, Any]:
         if type(about.get(name)) is not kind:
             raise BadRequest(f"{file}: expected {name} = {'a number' if kind is int else 'a text'}")
     if unknown := sorted(set(about) - set(_FIELDS)):
-        raise BadRequest(f"{file}: unknown {unknown[0]!r}; there are {', '.join(_FIELDS)}")
+        raise BadRequest(f"{file}: unknown {unknown[0]!r}; the valid keys are {', '.join(_FIELDS)}")
     if about["kind"] not in KINDS or about["seeds"] < 1 or not about["class_name"].isidentifier():
         raise BadRequest(f"{file}: kind is one of {', '.join(KINDS)}, seeds at least 1, class_name the name of a class")
     return about
 
 
 def load_module(lab: Path, name: str) -> ModuleType:
-    """A file of a lab as a module. Raises ``NotFound``, and :class:`BadRequest` with the line of an error in it.
+    """Execute one of a lab's Python files and return it as a module.
 
-    Its ``assert`` statements judge submissions, so they are kept when Python runs without them (``PYTHONOPTIMIZE``).
+    Its ``assert`` statements grade submissions, so they are kept even under ``PYTHONOPTIMIZE``. Raises ``NotFound`` if
+    the file is missing, and :class:`BadRequest`, with the line number, if executing it fails.
     """
     file = lab / f"{name}.py"
     if not file.is_file():

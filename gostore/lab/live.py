@@ -1,8 +1,8 @@
-"""A submission on real nodes: beside each node, its class runs in a confined process, which the node asks what to do.
+"""Run a submission on real nodes, each of which forwards its callbacks to its own sandbox process.
 
-The node runs a protocol of its own (:data:`TEMPLATE`). It hands every callback over, and performs the actions that come
-back. What the class has asked for after a ``save`` leaves when the value is on the node's disk, as always: the node
-repeats the ``save``, and keeps back what follows.
+Each node runs a proxy protocol (:data:`TEMPLATE`) that forwards every callback and performs the actions that come back.
+As usual, actions that follow a ``save`` take effect only once the value is on the node's disk: the proxy repeats the
+``save``, so the node holds back what follows.
 """
 
 from __future__ import annotations
@@ -25,13 +25,16 @@ class {name}(Beside):
 
 
 def source_for_nodes(source: PolicySource) -> PolicySource:
-    """The protocol that the nodes of a cluster run for a submission."""
+    """Return the source of the proxy protocol that real nodes run for a submission."""
     submission = json.dumps(source.to_wire())
     return PolicySource(source.name, TEMPLATE.format(name=source.name, submission=submission))
 
 
 class Beside:
-    """The student's node beside a real one. What its class raises ends the real one, too."""
+    """A protocol that forwards a real node's callbacks to the student's class in a sandbox process.
+
+    An exception in the student's class also stops the real node.
+    """
 
     submission: str
 

@@ -1,6 +1,6 @@
-"""What a lab holds to prove itself: solutions, and the classical mistakes as small changes of ``reference.py``.
+"""The solutions and common bugs with which a lab tests its own checks. A bug is a small edit of ``reference.py``.
 
-``wrong.py`` lists them::
+``wrong.py`` lists the bugs::
 
     MISTAKES = [
         Mistake("always says yes", "never_two_inside", "You are inside. Somebody asks.", ("if busy:", "if False:")),
@@ -18,14 +18,16 @@ from gostore.lab.labs import SCHEDULES, Lab, load_module
 from gostore.lab.submissions import Submission, needed, read_submission
 
 SOLUTIONS: Final = ("reference", "second", "third")
-"""Files of a lab, each with a solution of another design; the last may be missing."""
+"""The names of a lab's solution files, each with a different design. The third is optional."""
 
 
 class Mistake:
-    """``changes``: pairs of (text in the reference, what stands there instead); each must occur.
+    """A common bug, written as edits of the reference solution, that the check named ``check`` must catch with
+    ``hint``.
 
-    ``check`` must catch it, with ``hint``. ``source``: instead of changes, the whole class. ``origin``: the paper,
-    course or report that names the mistake, or the rule that it breaks.
+    ``changes`` are (old text, new text) pairs; each old text must occur in the reference. Alternatively, ``source``
+    gives the whole buggy class. ``origin`` names the paper, course or report that describes the bug, or the rule that
+    it breaks.
     """
 
     def __init__(
@@ -39,7 +41,10 @@ class Mistake:
         self.origin = origin
 
     def applied_to(self, reference: str) -> str:
-        """Raises :class:`BadRequest` for a change of what is not there."""
+        """Return the source of the buggy class.
+
+        Raises :class:`BadRequest` if a text to replace is not in ``reference``.
+        """
         if self.source:
             return self.source
         for before, after in self.changes:
@@ -50,13 +55,13 @@ class Mistake:
 
 
 def solutions_of(lab: Lab) -> dict[str, Submission]:
-    """Name -> what is graded. Raises ``NotFound`` without a second one."""
+    """Return the lab's solutions by name. Raises ``NotFound`` if the reference or the second solution is missing."""
     files = [lab.of_teacher(f"{name}.py") for name in SOLUTIONS]
     return {file.stem: read_submission(file) for file in files if file.exists() or file.stem != SOLUTIONS[-1]}
 
 
 def equal_solution(lab: Lab, submission: Submission) -> str:
-    """The name of the lab's solution that a submission repeats, apart from comments and layout; empty if none."""
+    """Return the name of the lab's solution that a submission copies, ignoring comments and layout, or ``""``."""
     if lab.kind == SCHEDULES:
         return ""
     handed_in = _code(submission, lab.class_name)
@@ -68,7 +73,7 @@ def equal_solution(lab: Lab, submission: Submission) -> str:
 
 
 def _code(submission: Submission, class_name: str) -> str:
-    """What Python makes of the class and all that it uses, without docstrings; empty if it cannot be read."""
+    """Return an AST dump of the class and its dependencies without docstrings, or an empty string if that fails."""
     try:
         tree = ast.parse(needed(submission, class_name).source)
     except (GoStoreError, SyntaxError):
@@ -80,8 +85,11 @@ def _code(submission: Submission, class_name: str) -> str:
 
 
 def mistakes_of(lab: Lab) -> list[Mistake]:
-    """Those of ``wrong.py``. Raises ``NotFound`` and :class:`BadRequest`."""
-    found: Any = getattr(load_module(lab.of_teacher("wrong.py").parent, "wrong"), "MISTAKES", None)
-    if not isinstance(found, list) or not all(isinstance(mistake, Mistake) for mistake in found):
+    """Return the bugs listed in the lab's ``wrong.py``.
+
+    Raises ``NotFound`` if the file is missing, and :class:`BadRequest` if it is invalid.
+    """
+    mistakes: Any = getattr(load_module(lab.of_teacher("wrong.py").parent, "wrong"), "MISTAKES", None)
+    if not isinstance(mistakes, list) or not all(isinstance(mistake, Mistake) for mistake in mistakes):
         raise BadRequest(f"{lab.folder / 'wrong.py'}: expected MISTAKES = [Mistake(...), ...]")
-    return found
+    return mistakes

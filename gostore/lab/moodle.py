@@ -1,4 +1,4 @@
-"""Moodle's grading worksheet: downloaded from an assignment, filled in here, uploaded again."""
+"""Fill in the grading worksheet of a Moodle assignment, which the teacher downloads and then uploads again."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ from gostore.lab.submissions import decoded
 _SEPARATORS: Final = ",;\t|"
 
 _ROWS_ABOVE_MAX: Final = 20
-"""The header is looked for in so many rows: people write a title above it, and spreadsheets their separator."""
+"""The number of rows searched for the header. People add a title above it, and spreadsheets a separator line."""
 
 _WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
-"""So .xlsx, .ods and .xls files begin."""
+"""The magic bytes at the start of .xlsx, .ods and .xls files."""
 
 _DOWNLOAD: Final = "Download the grading worksheet again, with Moodle's language set to English"
 
 _UPLOADED: Final = ("Identifier", "Grade", "Last modified (grade)", "Feedback comments")
-"""Moodle reads these columns of an uploaded worksheet, and only in this spelling."""
+"""The columns that Moodle reads from an uploaded worksheet. It accepts only these exact spellings."""
 
 _OTHER_TABLES: Final = {
     "Submission ID": "a table of scores from Gradescope, which gets its marks from an autograder: "
@@ -41,19 +41,20 @@ _OTHER_TABLES: Final = {
     "student_id": "a table of grades from nbgrader, which cannot be read back there. `--csv FILE` writes a new table",
     "Last downloaded from this course": "an export of the gradebook. Download the worksheet from the assignment's page",
 }
-"""Tables that are mistaken for the worksheet, by a column that only they have."""
+"""Descriptions of tables that teachers mistake for the worksheet, keyed by a column that identifies each."""
 
 _ALLOW: Final = "Allow updating records that have been modified more recently in Moodle than in the spreadsheet"
-"""The box on Moodle's page for the upload."""
+"""The label of a checkbox on Moodle's upload page."""
 
 Person = dict[str, str]
 
 
 @dataclass(frozen=True, slots=True)
 class MoodleSheet:
-    """The grading worksheet that was downloaded from Moodle, in English. ``columns``: as Moodle spells them.
+    """A parsed grading worksheet, downloaded from Moodle in English.
 
-    ``lines``: where each of the people stands in the file.
+    ``columns`` uses Moodle's spelling. ``people`` holds the rows, and ``lines`` the line number of each row in the
+    file.
     """
 
     file: Path
@@ -63,15 +64,18 @@ class MoodleSheet:
     lines: tuple[int, ...]
 
     def column(self, name: str) -> str:
-        """The spelling of a column in this worksheet, which differs between Moodle's releases; empty without it."""
+        """Return this worksheet's spelling of a column, which varies between Moodle releases, or ``""`` if it is
+        absent.
+        """
         return next((column for column in self.columns if _same(column, name)), "")
 
 
 @dataclass(frozen=True, slots=True)
 class Filled:
-    """``people`` have a grade from this run; ``lost``: where marks have gone instead, a line for each.
+    """The outcome of filling in a Moodle worksheet.
 
-    ``upload``: what the teacher has to do so that Moodle takes all grades.
+    ``people`` is the number of people who got a grade. ``lost`` has a message for each case in which grades did not
+    reach the worksheet. ``upload`` lists what the teacher must do so that Moodle accepts all grades.
     """
 
     people: int
@@ -80,9 +84,10 @@ class Filled:
 
 
 def read_moodle(file: Path) -> MoodleSheet:
-    """Raises :class:`BadRequest` for another table, and for one that lacks the assignment's maximum.
+    """Read and validate a grading worksheet, even if a spreadsheet program has saved it with another separator.
 
-    A spreadsheet may have saved it with other separators. Rows above the header are left out: Moodle refuses them.
+    Rows above the header are dropped, because Moodle rejects them. Raises :class:`BadRequest` if the file is another
+    kind of table, or lacks a required column such as the maximum grade.
     """
     data = file.read_bytes()
     if data.startswith(_WORKBOOKS):
@@ -117,7 +122,7 @@ def read_moodle(file: Path) -> MoodleSheet:
 
 
 def _table(file: Path, text: str) -> MoodleSheet:
-    """The rows below the header. Raises :class:`BadRequest` without one, and for a row that does not fit it."""
+    """Find the header and parse the rows below it. Raises :class:`BadRequest` if it is missing or a row is too long."""
     for separator in _SEPARATORS:
         table = csv.reader(io.StringIO(text, newline=""), delimiter=separator, skipinitialspace=True)
         for header in itertools.islice(table, _ROWS_ABOVE_MAX):
@@ -133,7 +138,7 @@ def _table(file: Path, text: str) -> MoodleSheet:
 
 
 def _person(file: Path, line: int, columns: Sequence[str], row: Sequence[str]) -> Person:
-    if len(row) > len(columns):  # "1,000.00" without its quotes would be a maximum of 1
+    if len(row) > len(columns):  # an unquoted "1,000.00" would be read as a maximum of 1
         raise BadRequest(
             f"{file}, line {line}: expected {len(columns)} cells, as in the header, and found {len(row)}. Put a text "
             "that contains the separator between quotation marks"
@@ -142,22 +147,22 @@ def _person(file: Path, line: int, columns: Sequence[str], row: Sequence[str]) -
 
 
 def _same(column: str, name: str) -> bool:
-    """Spreadsheets and people change case, spaces and the width of characters."""
+    """Compare column names, ignoring case, spacing and character width, which spreadsheets and people change."""
     return " ".join(unicodedata.normalize("NFKC", column).split()).lower() == name.lower()
 
 
 def fill_moodle(rows: Sequence[Row], sheet: MoodleSheet) -> Filled:
-    """Write points and hints into the worksheet. Of several files of a person or group the best counts.
+    """Write points and feedback into the worksheet. If a person or group submitted several files, the best counts.
 
-    What others have written there since it was read stays: teachers, and gradings that ran at the same time.
+    Changes that a teacher or a concurrent grading run has made to the file since it was read are preserved.
     """
-    with _alone(sheet.file.parent):
+    with _lock_folder(sheet.file.parent):
         return _fill(rows, *_latest(sheet))
 
 
 @contextlib.contextmanager
-def _alone(folder: Path) -> Iterator[None]:
-    """One program at a time fills in worksheets of this folder."""
+def _lock_folder(folder: Path) -> Iterator[None]:
+    """Hold an exclusive lock on ``folder``, so that only one process at a time fills in its worksheets."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         with contextlib.suppress(OSError):  # some network file systems have no locks
@@ -168,7 +173,7 @@ def _alone(folder: Path) -> Iterator[None]:
 
 
 def _latest(sheet: MoodleSheet) -> tuple[MoodleSheet, list[str]]:
-    """The worksheet as it is now; if it cannot be read any more, the earlier one with a name of its own, and why."""
+    """Read the worksheet again. If that fails, return the earlier copy under a new file name, with an explanation."""
     try:
         return read_moodle(sheet.file), []
     except (BadRequest, OSError) as error:
@@ -198,18 +203,21 @@ def _fill(rows: Sequence[Row], sheet: MoodleSheet, lost: list[str]) -> Filled:
             graded.append(_name(sheet, person))
         person[sheet.column("Grade")] = grade
         if comments:
-            # Moodle takes it for HTML.
+            # Moodle interprets the comment as HTML.
             person[comments] = html.escape(_comment(row), quote=False).replace("\n", "<br>")
     out = io.StringIO(newline="")
     writer = csv.DictWriter(out, sheet.columns, delimiter=sheet.separator, extrasaction="ignore")
     writer.writeheader()
     writer.writerows(sheet.people)
     replace_table(sheet.file, out.getvalue())
-    return Filled(len(best), tuple(lost), tuple(_steps(zero, graded)))
+    return Filled(len(best), tuple(lost), tuple(_upload_instructions(zero, graded)))
 
 
-def _steps(zero: Sequence[str], graded: Sequence[str]) -> Iterator[str]:
-    """What the import of Moodle 5.2 (``mod/assign/feedback/offline``, ``process_import_grades``) leaves out."""
+def _upload_instructions(zero: Sequence[str], graded: Sequence[str]) -> Iterator[str]:
+    """Yield instructions for the grades that Moodle's import would skip.
+
+    The rules are those of Moodle 5.2 (``mod/assign/feedback/offline``, ``process_import_grades``).
+    """
     if zero:
         yield (
             f"Moodle leaves out a grade of 0 when you upload the worksheet. Enter 0 by hand for {len(zero)} of the "
@@ -223,24 +231,27 @@ def _steps(zero: Sequence[str], graded: Sequence[str]) -> Iterator[str]:
 
 
 def _comment(row: Row) -> str:
-    """What the student reads beside the mark."""
-    if row.grade.reason:  # where the file lies is the teacher's
+    """Return the feedback comment that the student sees next to the grade."""
+    if row.grade.reason:  # do not reveal the path on the teacher's machine
         return row.grade.reason.replace(row.file, Path(row.file).name)
     checks = [check for check in row.grade.checks if check.message]
     names: dict[str, list[str]] = {}
-    for check in checks:  # an error in the class fails them all
+    for check in checks:  # group equal feedback: one error in the class fails them all
         names.setdefault(feedback(check), []).append(check.name.replace("_", " "))
     lines = [f"{', '.join(failed)}: {text}" for text, failed in names.items()]
     return "\n".join([*lines, words(checks)]).strip()
 
 
 def _name(sheet: MoodleSheet, person: Person) -> str:
-    """As the teacher finds them in Moodle, which leaves out the names where students are graded without them."""
+    """Return the person's full name, or the identifier if grading is anonymous and Moodle omits the names."""
     return person.get(sheet.column("Full name"), "").strip() or person[sheet.column("Identifier")].strip()
 
 
 def _value(grade: str) -> float | None:
-    """``80,00`` and ``80`` are the same grade. None for a text."""
+    """Parse a grade with a decimal point or comma, so that ``80,00`` equals ``80``.
+
+    Return None if it is not a number.
+    """
     try:
         return float(grade.replace(",", "."))
     except ValueError:
@@ -248,13 +259,13 @@ def _value(grade: str) -> float | None:
 
 
 def _number(sheet: MoodleSheet, person: Person) -> str:
-    """``Participant 1001`` is 1001; empty in a line that is about no person."""
-    found = re.search(r"\d+$", person[sheet.column("Identifier")].strip())
-    return found[0] if found else ""
+    """Return the number in an identifier such as ``Participant 1001``, or ``""`` if the row is not a person."""
+    digits = re.search(r"\d+$", person[sheet.column("Identifier")].strip())
+    return digits[0] if digits else ""
 
 
 def _word(sheet: MoodleSheet, person: Person) -> str:
-    """``Participant 1001`` is ``Participant``, with the space behind it."""
+    """Return the prefix of an identifier such as ``Participant 1001``, including the space before the number."""
     return person[sheet.column("Identifier")].strip().removesuffix(_number(sheet, person))
 
 
@@ -270,10 +281,10 @@ def _maximum(sheet: MoodleSheet, person: Person, line: int) -> float:
 
 
 class _Owners:
-    """Whose marks a file gives.
+    """Maps a submitted file to the worksheet rows of the people who get its grade.
 
-    If students submit in groups, the worksheet has a column ``Group``, and folders have the group's name and number.
-    Older releases of Moodle make a folder for each member, named ``GROUP-FULL NAME_NUMBER``.
+    If students submit in groups, the worksheet has a ``Group`` column, and folders carry the group's name and number.
+    Older Moodle releases create one folder per member, named ``GROUP-FULL NAME_NUMBER``.
     """
 
     def __init__(self, sheet: MoodleSheet, rows: Sequence[Row]) -> None:
@@ -291,7 +302,7 @@ class _Owners:
             self._numbers.setdefault(folder.name, set()).add(folder.number)
 
     def of(self, file: Path) -> tuple[list[int], str]:
-        """Indexes of people; if there are none, why."""
+        """Return the row indexes of the people who submitted ``file``, and the reason if there are none."""
         folder = moodle_folder(file)
         own = self._people.get(folder.number if folder else file.stem)
         if folder is None or not self._sheet.column("Group"):

@@ -1,8 +1,8 @@
-"""Mutants of a lab's solutions: each has one small mistake of the kind that people make.
+"""Mutation testing of a lab's checks: each mutant is a solution with one small, realistic bug.
 
-Nobody thinks of every sentence of a text that a check should test. A mutant that no check catches either does the same
-as the solution, or breaks a sentence that has no check. ``gostore lab prove NAME --mutants`` grades all mutants, and
-keeps the results in ``mutants.json`` beside the checks, where each survivor needs a reason.
+An author easily overlooks a requirement that needs a check. A mutant that no check catches is either equivalent to the
+solution or violates such a requirement. ``gostore lab prove NAME --mutants`` grades all mutants and stores the results
+in ``mutants.json`` next to the checks, where each surviving mutant needs an explanation.
 """
 
 from __future__ import annotations
@@ -27,20 +27,20 @@ from gostore.lab.submissions import needed
 FILE: Final = "mutants.json"
 
 MUTANTS_MAX: Final = 200
-"""Of a lab. Of more, these are drawn by their names, so that a change of one line replaces few."""
+"""The maximum number of mutants per lab. They are sampled by a hash of their names, so a small edit replaces few."""
 
 SEEDS: Final = 3
-"""Each mutant meets at most so many; a mistake that needs more luck lacks a directed schedule."""
+"""The maximum number of seeds per mutant. A bug that needs more shows that the lab lacks a directed test."""
 
 NOT_RUN: Final = "no class"
-"""In place of a check: the mutant is no class that can be graded."""
+"""The value recorded instead of a check's name when a mutant cannot be loaded as a class."""
 
 COMPARED: Final[dict[type[ast.cmpop], tuple[str, ...]]] = {
     ast.Lt: ("<", "<=", ">"), ast.LtE: ("<=", "<", ">="), ast.Gt: (">", ">=", "<"), ast.GtE: (">=", ">", "<="),
     ast.Eq: ("==", "!="), ast.NotEq: ("!=", "=="), ast.In: ("in", "not in"), ast.NotIn: ("not in", "in"),
     ast.Is: ("is", "is not"), ast.IsNot: ("is not", "is"),
 }  # fmt: skip
-"""How a comparison is written, then the mistakes."""
+"""Maps each comparison operator to its source form, followed by its mutated forms."""
 
 CALCULATED: Final[dict[type[ast.operator], tuple[str, str]]] = {
     ast.Add: ("+", "-"), ast.Sub: ("-", "+"), ast.BitOr: ("|", "&"), ast.BitAnd: ("&", "|"),
@@ -49,15 +49,18 @@ CALCULATED: Final[dict[type[ast.operator], tuple[str, str]]] = {
 CONFUSED: Final = {"max": "min", "min": "max", "any": "all", "all": "any", "sorted": "list", "append": "remove"}
 
 TELLS: Final = (".send(", ".reply(", ".deliver(", ".fail(")
-"""What others notice: a mistake is to do it too early."""
+"""The calls with externally visible effects. One kind of mutant performs them too early."""
 
 SHOWN_MAX: Final = 70
-"""Letters of the source in a mutant's name."""
+"""The maximum number of source characters quoted in a mutant's name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """``name``: the solution, the mistake, and where it was made; the same as long as these lines are."""
+    """A solution's source with one injected bug.
+
+    ``name`` identifies the solution, the mutation and the mutated code. It is stable while that code is unchanged.
+    """
 
     name: str
     source: str
@@ -73,7 +76,7 @@ class _Edit:
 
 
 class _Source:
-    """A text, and where the parts of its syntax tree are in it."""
+    """A source text with its syntax tree, which maps tree nodes to character offsets."""
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -84,7 +87,7 @@ class _Source:
         self._rows = text.splitlines()
 
     def _place(self, line: int, column: int) -> int:
-        """``column`` counts bytes."""
+        """Convert a line number and a byte column to a character offset."""
         return self._lines[line - 1] + len(self._rows[line - 1].encode()[:column].decode())
 
     def span(self, node: Any) -> tuple[int, int]:
@@ -95,7 +98,10 @@ class _Source:
         return self.text[start:end]
 
     def part(self, statements: Sequence[ast.stmt], start: int, end: int) -> tuple[int, int] | None:
-        """The method, or other statement outside of functions, that holds both places; for several, their class."""
+        """Return the span of the method or top-level statement that contains ``start`` to ``end``, or None.
+
+        If the range covers several methods, return the span of their class.
+        """
         for statement in statements:
             first, last = self.span(statement)
             if first <= start and end <= last:
@@ -103,20 +109,20 @@ class _Source:
         return None
 
     def meaning(self, start: int, text: str) -> str:
-        """Of a statement that begins at ``start``: equal for texts that differ only in spaces and comments."""
+        """Return an AST dump of ``text``, a statement at offset ``start``, to compare code regardless of layout."""
         column = start - self.text.rfind("\n", 0, start) - 1
         return ast.dump(ast.parse("if 1:\n" * (column > 0) + " " * column + text))
 
 
 def mutants_of(name: str, text: str, *, more: bool = False) -> list[Mutant]:
-    """All mutants of the solution ``name``. None is written twice, and none is the solution in other words.
+    """Return the mutants of the solution ``name``, without duplicates and without those whose syntax tree is unchanged.
 
-    ``more``: also what people rarely do, for solutions of a few lines.
+    ``more`` adds unlikely mutations, for solutions that are too short to yield enough mutants.
     """
     source = _Source(text)
     seen: dict[int, set[str]] = {}
     names: dict[str, int] = {}
-    found = []
+    mutants = []
     for edit in (*_edits(source), *(_rare(source) if more else ())):
         start, end = source.part(source.tree.body, edit.start, edit.end) or (0, len(text))
         if start not in seen:
@@ -132,8 +138,8 @@ def mutants_of(name: str, text: str, *, more: bool = False) -> list[Mutant]:
         title = f"{name}: {edit.what}: {shown if len(shown) <= SHOWN_MAX else shown[:SHOWN_MAX] + '...'}"
         names[title] = names.get(title, 0) + 1
         mutated = text[: edit.start] + edit.text + text[edit.end :]
-        found.append(Mutant(title if names[title] == 1 else f"{title} ({names[title]})", mutated))
-    return found
+        mutants.append(Mutant(title if names[title] == 1 else f"{title} ({names[title]})", mutated))
+    return mutants
 
 
 def _edits(source: _Source) -> Iterator[_Edit]:
@@ -170,7 +176,7 @@ def _expressions(source: _Source, node: ast.AST) -> Iterator[_Edit]:
 
 
 def _names(source: _Source, function: ast.FunctionDef) -> Iterator[tuple[_Edit, int]]:
-    """Each variable, with each other one in its place, and how far that is in the order of names."""
+    """Yield edits that replace a variable by each other local, with the distance between the two in sorted order."""
     inside = [node for node in ast.walk(function) if isinstance(node, ast.Name)]
     known = {node.id for node in inside if isinstance(node.ctx, ast.Store)}
     names = sorted(known | {argument.arg for argument in function.args.args[1:]})
@@ -182,7 +188,7 @@ def _names(source: _Source, function: ast.FunctionDef) -> Iterator[tuple[_Edit, 
 
 
 def _rare(source: _Source) -> Iterator[_Edit]:
-    """Any other variable or attribute; arguments or members in another order, or one that is missing."""
+    """Yield unlikely edits: any other variable or attribute, swapped arguments or items, and None in place of one."""
     attributes = [node for node in ast.walk(source.tree) if isinstance(node, ast.Attribute)]
     own = sorted({node.attr for node in attributes if isinstance(node.value, ast.Name) and node.value.id == "self"})
     for node in ast.walk(source.tree):
@@ -202,7 +208,7 @@ def _rare(source: _Source) -> Iterator[_Edit]:
 
 
 def _instead(source: _Source, node: ast.AST, what: str, text: str) -> _Edit:
-    """``text`` in place of a part of an expression. It is shown with the line around it."""
+    """Return an edit that replaces ``node`` by ``text``, labelled with the surrounding line."""
     start, end = source.span(node)
     before, after = source.text.rfind("\n", 0, start) + 1, source.text.find("\n", end)
     shown = f"{source.text[before:start]}[{source.text[start:end]}]{source.text[end : after if after > 0 else None]}"
@@ -210,8 +216,8 @@ def _instead(source: _Source, node: ast.AST, what: str, text: str) -> _Edit:
 
 
 def _statements(source: _Source, block: Sequence[Any]) -> Iterator[_Edit]:
-    """A statement that is left out, two that are swapped, and what is saved too late or told too early."""
-    block = [one for one in block if not (isinstance(one, ast.Expr) and isinstance(one.value, ast.Constant))]
+    """Yield edits that delete a statement, swap it with the next, delay a save, or move a visible effect earlier."""
+    block = [item for item in block if not (isinstance(item, ast.Expr) and isinstance(item.value, ast.Constant))]
     for number, statement in enumerate(block):
         start, end = source.span(statement)
         text = source.text[start:end]
@@ -231,7 +237,7 @@ def _statements(source: _Source, block: Sequence[Any]) -> Iterator[_Edit]:
 
 
 def _independent(one: ast.stmt, other: ast.stmt) -> bool:
-    """Whether their order changes nothing: two assignments, and neither mentions what the other one sets."""
+    """Return whether swapping two statements has no effect, as for assignments that do not use each other's targets."""
     if isinstance(other, ast.FunctionDef):
         return True
     if not (isinstance(one, ast.Assign) and isinstance(other, ast.Assign)):
@@ -244,9 +250,9 @@ def _independent(one: ast.stmt, other: ast.stmt) -> bool:
 
 
 def _mentioned(node: ast.AST) -> set[str]:
-    """Names and attributes, each by its last part."""
+    """Return the variable and attribute names that occur in ``node``."""
     return {
-        found for one in ast.walk(node) for found in (getattr(one, "attr", None), getattr(one, "id", None)) if found
+        name for part in ast.walk(node) for name in (getattr(part, "attr", None), getattr(part, "id", None)) if name
     }
 
 
@@ -255,7 +261,7 @@ def _set_by(statement: ast.Assign) -> set[str]:
 
 
 def _moved(others: str, statement: str, *, first: bool) -> str:
-    """``others``: statements with the space between them and this one."""
+    """Return source with ``statement`` moved before (``first``) or after ``others``, reusing the separating space."""
     space = others[: len(others) - len(others.lstrip())] if not first else others[len(others.rstrip()) :]
     return f"{statement}{space}{others.rstrip()}" if first else f"{others.lstrip()}{space}{statement}"
 
@@ -263,7 +269,7 @@ def _moved(others: str, statement: str, *, first: bool) -> str:
 def _conditions(source: _Source, node: ast.If | ast.IfExp | ast.While) -> Iterator[_Edit]:
     text = source.of(node.test)
     yield _instead(source, node.test, "the contrary", f"(not ({text}))")
-    if not isinstance(node, ast.While):  # it would not end
+    if not isinstance(node, ast.While):  # a constant condition could loop forever
         yield _instead(source, node.test, "always", "True")
         yield _instead(source, node.test, "never", "False")
 
@@ -280,13 +286,13 @@ def _comparisons(source: _Source, node: ast.Compare) -> Iterator[_Edit]:
 
 
 def _joined(source: _Source, node: ast.BoolOp) -> Iterator[_Edit]:
-    """``and`` for ``or``, and a part that is missing."""
+    """Yield edits that exchange ``and`` and ``or``, or drop one operand."""
     parts = [source.of(value) for value in node.values]
     word, other = ("and", "or") if isinstance(node.op, ast.And) else ("or", "and")
     joined = f" {other} ".join(f"({part})" for part in parts)
     yield _instead(source, node, f"{other} instead of {word}", f"({joined})")
     for number, part in enumerate(parts):
-        rest = f" {word} ".join(f"({one})" for place, one in enumerate(parts) if place != number)
+        rest = f" {word} ".join(f"({operand})" for index, operand in enumerate(parts) if index != number)
         yield _instead(source, node, f"without {part}", f"({rest})")
 
 
@@ -305,17 +311,24 @@ def _sums(source: _Source, node: ast.BinOp) -> Iterator[_Edit]:
 
 @dataclass(slots=True)
 class Results:
-    """What is known of a lab's mutants. ``caught``: name -> the check; ``survivors``: name -> why none caught it."""
+    """The stored results of mutation testing for one lab.
+
+    ``caught`` maps a mutant's name to the check that caught it. ``survivors`` maps the name of each other mutant to the
+    author's explanation.
+    """
 
     file: Path
     caught: dict[str, str] = field(default_factory=dict)
     survivors: dict[str, str] = field(default_factory=dict)
     checks: str = ""
-    """Digest of the checks that the survivors passed."""
+    """The digest of the ``checks.py`` that the survivors passed."""
 
     @classmethod
     def of(cls, lab: Lab) -> Results:
-        """Those in the lab's folder; none if it has no file. Raises :class:`BadRequest` for a file in another form."""
+        """Load the lab's stored results, or empty ones if there is no file.
+
+        Raises :class:`BadRequest` if it is malformed.
+        """
         file = lab.folder / FILE
         if not file.exists():
             return cls(file)
@@ -324,7 +337,7 @@ class Results:
             caught = {name: check for check, names in data["caught"].items() for name in names}
             return cls(file, caught, dict(data["survivors"]), data["checks"])
         except (ValueError, KeyError, AttributeError) as error:
-            raise BadRequest(f"{file} cannot be read ({error!r}); delete it, and the mutants are graded anew") from None
+            raise BadRequest(f"{file} cannot be read ({error!r}); delete it to grade the mutants again") from None
 
     def write(self) -> None:
         groups: dict[str, list[str]] = {}
@@ -341,18 +354,18 @@ class Results:
 
 
 def mutants_in(lab: Lab) -> list[Mutant]:
-    """Of all its solutions; at most :data:`MUTANTS_MAX`."""
+    """Return at most :data:`MUTANTS_MAX` mutants, sampled from all of the lab's solutions."""
     texts = {name: solution[0].text for name, solution in solutions_of(lab).items()}
-    found = [mutant for name, text in texts.items() for mutant in mutants_of(name, text)]
-    if len(found) < MUTANTS_MAX:
-        found = [mutant for name, text in texts.items() for mutant in mutants_of(name, text, more=True)]
-    names = sorted((mutant.name for mutant in found), key=lambda name: hashlib.sha256(name.encode()).digest())
-    drawn = frozenset(names[:MUTANTS_MAX])
-    return [mutant for mutant in found if mutant.name in drawn]
+    mutants = [mutant for name, text in texts.items() for mutant in mutants_of(name, text)]
+    if len(mutants) < MUTANTS_MAX:
+        mutants = [mutant for name, text in texts.items() for mutant in mutants_of(name, text, more=True)]
+    names = sorted((mutant.name for mutant in mutants), key=lambda name: hashlib.sha256(name.encode()).digest())
+    sampled = frozenset(names[:MUTANTS_MAX])
+    return [mutant for mutant in mutants if mutant.name in sampled]
 
 
 def try_mutants(lab: Lab, say: Callable[[str], None] = lambda text: None) -> Results:
-    """Grade what is not known yet, and survivors of other checks again. It can be stopped at any time, and goes on."""
+    """Grade the new mutants, and the survivors again if the checks have changed. An interrupted run can be resumed."""
     results = Results.of(lab)
     mutants = mutants_in(lab)
     names = {mutant.name for mutant in mutants}
@@ -378,9 +391,10 @@ def try_mutants(lab: Lab, say: Callable[[str], None] = lambda text: None) -> Res
 
 
 def caught_by(lab: Lab, mutant: Mutant, order: list[Check]) -> str:
-    """The first check that fails, or an empty text. It moves to the front of ``order``, as it may catch the next one.
+    """Return the name of the first check that catches the mutant, or an empty string if it survives.
 
-    Every check runs with one seed before any runs with more.
+    That check moves up one position in ``order``, because it may also catch the next mutant. Every check runs with one
+    seed before any check runs with the next.
     """
     try:
         subject = subject_of(needed(mutant.source, lab.class_name), protocol=lab.kind == "protocol", trusted=True)
@@ -390,9 +404,9 @@ def caught_by(lab: Lab, mutant: Mutant, order: list[Check]) -> str:
         try:
             subject.student()
             for seed in range(1, min(lab.seeds, SEEDS) + 1):
-                for place, check in enumerate(order):
+                for index, check in enumerate(order):
                     if (seed == 1 or not check.once) and run_check(check, subject, seed)[0] is not None:
-                        order.insert(max(0, place - 1), order.pop(place))
+                        order.insert(max(0, index - 1), order.pop(index))
                         return check.name
         except GoStoreError:
             return NOT_RUN

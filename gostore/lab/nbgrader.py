@@ -1,10 +1,11 @@
-"""A lab as an assignment of nbgrader: the student's cell, and a locked cell for each check.
+"""Export a lab as an nbgrader assignment, with a cell for the student's class and a locked cell for each check.
 
-The notebook goes to ``source/NAME/NAME.ipynb`` of a course (nbgrader.readthedocs.io, "Creating and grading
-assignments"). A lab of the teacher's own takes its public files along, as students have only what came with GoStore.
+The notebook is written to ``source/NAME/NAME.ipynb`` in the course (nbgrader.readthedocs.io, "Creating and grading
+assignments"). A teacher's own lab also copies its public files, because students have only the labs that come with
+GoStore.
 
-nbgrader runs the checks in the kernel of the submission itself; each asks a process of its own for what the class does.
-A cell passes when it raises nothing.
+nbgrader runs the checks in the submission's own kernel, and each check runs the class in a separate process. A cell
+passes if it raises no exception.
 """
 
 from __future__ import annotations
@@ -23,7 +24,10 @@ from gostore.materials import folder
 
 
 def write_assignment(lab: Lab, course: Path) -> Path:
-    """Write the instructor's notebook. Raises :class:`BadRequest` when it exists, and ``NotFound`` without a start."""
+    """Write the instructor's version of the assignment notebook, and return its path.
+
+    Raises :class:`BadRequest` if it exists, and ``NotFound`` if the lab has no starter code.
+    """
     target = course / "source" / lab.name / f"{lab.name}.ipynb"
     if target.exists():
         raise BadRequest(f"{target} exists; remove it or choose another name for the course")
@@ -45,12 +49,12 @@ def write_assignment(lab: Lab, course: Path) -> Path:
 
 
 def _start(lab: Lab) -> str:
-    """The cell of the lab's notebook in which the student writes the class."""
+    """Return the starter code: the cell of the lab's notebook that defines the class."""
     notebook = lab.folder / f"{lab.name}.ipynb"
     for cell in read_submission(notebook):
         try:
             tree = ast.parse(cell.text)
-        except SyntaxError:  # ``await`` and magics: not the cell of a class
+        except SyntaxError:  # a cell with ``await`` or magics is not the starter code
             continue
         if any(isinstance(node, ast.ClassDef) and node.name == lab.class_name for node in tree.body):
             return cell.text
@@ -58,7 +62,10 @@ def _start(lab: Lab) -> str:
 
 
 def _check_cell(check: Check, lab: Lab, hidden: str) -> dict[str, Any]:
-    """``hidden``: the file with the hidden checks of an own lab, which only this cell of the teacher's may hold."""
+    """Return the locked, graded cell that runs ``check``.
+
+    ``hidden`` is the source of ``hidden.py`` for a teacher's own lab. It is embedded only in the cell's hidden tests.
+    """
     call = f'gs.lab("{lab.number}").{check.name}({lab.class_name})'
     if check.hidden:
         if hidden:

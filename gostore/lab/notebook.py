@@ -1,4 +1,4 @@
-"""``gs.lab("07")``: a lab in a notebook cell. Each check is a function of the class that raises ``AssertionError``."""
+"""The notebook interface to a lab, which ``gs.lab("07")`` returns."""
 
 from __future__ import annotations
 
@@ -25,17 +25,20 @@ if TYPE_CHECKING:
 
 
 def _tell(line: StatusLine, failed: CheckResult) -> None:
-    """Show the first failure, until the table takes its place."""
+    """Show the first failure in the status line, until the table of results replaces it."""
     if is_notebook():
         line.show(f"{escape(failed.name.replace('_', ' '))}: {escape(failed.told[0])}<br>The other checks go on.")
 
 
 class CheckFailed(Explained, AssertionError):
-    """What a check found, with its hint and the call that shows the run."""
+    """A check failed. The message gives the failure, the hint, and the call that shows the run."""
 
 
 class OpenLab:
-    """A lab, ready for a class of this notebook."""
+    """A lab opened in a notebook, with methods to grade a class and to inspect its failures.
+
+    Each check is also a method, which takes the class and raises ``AssertionError`` if the check fails.
+    """
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -53,9 +56,9 @@ class OpenLab:
         check = self._check(name)
 
         def run(cls: type | str, seed: int = 1, seeds: int | None = None) -> None:
-            """Says that it passed, or raises :class:`CheckFailed`.
+            """Run this check on a class. Print that it passed, or raise :class:`CheckFailed`.
 
-            ``seeds``: how many from ``seed`` on (default: as the lab says).
+            ``seeds`` is the number of seeds, starting at ``seed``. It defaults to the lab's setting.
             """
             source = self._source(cls)
             subject = subject_of(source, protocol=self.lab.kind == "protocol")
@@ -75,24 +78,24 @@ class OpenLab:
         return run
 
     def grade(self, cls: type | str, seed: int = 1, seeds: int | None = None) -> GradedHere:
-        """All checks: what ``gostore lab grade`` would give. In a notebook, a table that shows each failure."""
+        """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures."""
         from gostore.lab.graded import GradedHere
 
         has_game = (self.lab.folder / "break_it.py").is_file()
         source = self._source(cls)
         line = StatusLine()
         try:
-            found = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line), jobs=0)
+            result = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line), jobs=0)
         finally:
             line.clear()
-        remarks, wanted = [*found.remarks], self.lab.class_name
+        remarks, wanted = [*result.remarks], self.lab.class_name
         if modules := ", ".join(Path(module.file).name for module in read(source.source) if module.file):
             remarks.append(f"{modules} will be missing: {ALONE}")
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
         return GradedHere(
-            lab=found.lab,
-            checks=found.checks,
+            lab=result.lab,
+            checks=result.checks,
             remarks=tuple(remarks),
             show=lambda check: self.show(cls, check.name, check.seed),
             play=lambda check: self.play(cls, check.name, check.seed),
@@ -101,21 +104,22 @@ class OpenLab:
         )
 
     def watch(self, cls: type) -> Following:
-        """The marks and the diagram of the first failure, renewed whenever a cell has changed the class."""
+        """Show the grade and a diagram of the first failure, and update them whenever a cell changes the class."""
         from gostore.lab.following import Following
 
         return Following(self, cls)
 
     def _call(self, cls: str, check: str, seed: int) -> str:
-        """What shows the run of a class in a failed check; empty where there is no run."""
+        """Return the source of the call that shows a failed check's run, or an empty string if the lab has no runs."""
         if self.lab.kind != "protocol":
             return ""
         return f'gs.lab("{self.lab.number}").show({cls}, "{check}", seed={seed})'
 
     def show(self, cls: type | str, check: str, seed: int = 1, **options: Any) -> Any:
-        """The space-time diagram of the run in which a check failed: what led to it, and who was inside.
+        """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
 
-        ``options``: those of ``cluster.space_time``, for example ``since_s`` and ``until_s`` for a part of the run.
+        ``options`` are passed to ``cluster.space_time``; for example, ``since_s`` and ``until_s`` select part of the
+        run.
         """
         wrong, cluster, _ = self._run(cls, check, seed)
         if wrong is None:
@@ -124,10 +128,11 @@ class OpenLab:
         return cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options)
 
     def _run(self, cls: type | str, check: str, seed: int, *, here: bool = False) -> tuple[Wrong | None, Any, Any]:
-        """What a check finds, the run in which it did, and the search that has found it, if there was one.
+        """Run one check, and return its failure, its cluster, and the model-checking run that found the failure, if
+        any.
 
-        ``here``: in this process, where a picture can show the attributes of the class. Raises :class:`BadRequest` for
-        a check without a run.
+        ``here`` runs the class in this process, so that a diagram can show its attributes. Raises :class:`BadRequest`
+        if the check simulates no cluster.
         """
         subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol", trusted=here)
         subject.shown = True
@@ -142,27 +147,27 @@ class OpenLab:
             subject.close()
 
     def play(self, cls: type | str, check: str | None = None, seed: int = 1) -> Any:
-        """Be the network of your class: a game, with what the lab demands as its light.
+        """Open a game in which you act as the network for your class, with an indicator for the lab's property.
 
-        ``check``: begin with the failure of this check, in as few steps as are enough for it. Where it depends on more
-        than the order of steps, such as the time at which a timer expires, the recorded run opens instead. Raises
-        :class:`BadRequest` for a check without a run.
+        With ``check``, the game starts from that check's failure, reduced to as few steps as are needed. If the failure
+        depends on more than the order of steps, such as when a timer expires, the recorded run opens instead. Raises
+        :class:`BadRequest` if the check simulates no cluster.
         """
         from gostore.lab.playing import begin, open_run
 
         source = self._source(cls)
         if check is None:
             return begin(self.lab, source)
-        found = self._run(cls, check, seed)
-        seen = self._run(cls, check, seed, here=True)
-        if found[0] is not None and seen[0] is not None and found[0].text == seen[0].text:
-            found = seen  # the same run, whose attributes can be shown
-        return open_run(self.lab, source, *found)
+        outcome = self._run(cls, check, seed)
+        in_process = self._run(cls, check, seed, here=True)
+        if outcome[0] is not None and in_process[0] is not None and outcome[0].text == in_process[0].text:
+            outcome = in_process  # the same run, but its attributes can be shown
+        return open_run(self.lab, source, *outcome)
 
     def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
-        """A game: the nodes 1, 2, ... have a planted mistake each, and your schedule exposes it.
+        """Play "Break it": the nodes 1, 2, ... each have an injected bug, which your schedule must expose.
 
-        Without a schedule, what matters in the source of the node; without a node, what there is to do.
+        Without ``schedule``, return the relevant part of the node's source. Without ``node``, return the instructions.
         """
         from gostore.lab.breaking import game_of
 

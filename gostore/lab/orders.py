@@ -1,7 +1,7 @@
-"""Random orders of messages, for what cannot be put back to an earlier moment.
+"""Test with random message orders, as a fallback for nodes that cannot be model-checked.
 
-Where a check tries every order of the messages of a class, a program in another language runs in many random orders
-instead, and so does a class that holds what a search cannot copy, for example a generator.
+Model checking must save and restore a node's state. That is impossible for a program in another language, and for a
+class that holds something uncopyable, such as a generator.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from gostore.explore.judges import Delivered
 from gostore.lab.checks import Wrong
 
 ORDERS: Final = 25
-"""In the place of every order."""
+"""The number of runs with random message orders that replace one exhaustive search."""
 
 PATIENCE_S: Final = 60.0
 
 UNDER_WAY_S: Final = 2.0
-"""What was asked for is delivered later than it is answered."""
+"""The time, in seconds, to wait after the last reply for deliveries that are still in flight."""
 
 LOOKS: Final = 40
-"""How often all nodes are asked in a run without other requests."""
+"""The number of times that all nodes are polled in a run that checks an invariant and has no other requests."""
 
 
 def random_orders(
@@ -38,7 +38,10 @@ def random_orders(
     crashes: int = 0,
     answers: bool = True,
 ) -> None:
-    """``simulate(seed)``: a new cluster; the other arguments as for a search. Raises :class:`Wrong`."""
+    """Run the requests with :data:`ORDERS` random message orders, and raise :class:`Wrong` on the first violation.
+
+    ``simulate(seed)`` must return a new cluster. The other arguments are as for ``gs.explore``.
+    """
     for seed in range(1, ORDERS + 1):
         rng = Random(seed)
         with simulate(seed) as cluster:
@@ -54,15 +57,18 @@ def random_orders(
             if wrong := check(cluster.deliveries):
                 raise Wrong(wrong, time_s=cluster.sim.now)
             continue
-        found = judge(cluster, check)
-        if found.verdict == "not":
-            raise Wrong(found.sentence, time_s=found.time_s)
+        result = judge(cluster, check)
+        if result.verdict == "not":
+            raise Wrong(result.sentence, time_s=result.time_s)
         if answers and late and not crashes:
             raise Wrong(late)
 
 
 async def _visit(cluster: Any, ask: Mapping[str, Sequence[Any]], crashes: int, rng: Random) -> str:
-    """Every client asks one thing after the other. Returns what was never answered, if anything."""
+    """Let each client send its requests in sequence.
+
+    Return the error of the first failed request, or an empty string.
+    """
     await cluster.faults.delay(0.0, 0.05)
     late: list[str] = []
 
@@ -90,7 +96,7 @@ async def _crash(cluster: Any, crashes: int, rng: Random) -> None:
 async def _watch(
     cluster: Any, peek: str, always: Callable[[Mapping[str, Any]], object], crashes: int, rng: Random
 ) -> None:
-    """What the nodes answer, again and again, while messages are late."""
+    """Poll all nodes with ``peek`` while messages are delayed, and check the invariant ``always`` on their replies."""
     await cluster.faults.delay(0.0, 0.3)
     for look in range(LOOKS):
         if look == LOOKS // 2:

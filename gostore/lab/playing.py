@@ -1,9 +1,9 @@
-"""A lab's game: the student's class with the lab's own promise as its light, and every failure of a check.
+"""Open a student's class, or the failure of a check, as a game in which the student acts as the network.
 
-The promise is what the lab's search over all orders looks for (``cls.explore(...)`` in ``checks.py``). A failure opens
-in one of three ways: that of a search with its steps; that of a run which depends on nothing but its messages with the
-few of them that are enough; any other as the recorded run, step by step, at the first of the facts that contradict each
-other.
+The game shows whether the property holds that the lab model-checks (``cls.explore(...)`` in ``checks.py``). A failure
+opens in one of three ways. A counterexample from model checking opens with its steps. A run that depends only on its
+messages opens with the few messages that suffice. Any other run opens as a step-by-step recording, at the first of the
+conflicting facts.
 """
 
 from __future__ import annotations
@@ -26,25 +26,25 @@ if TYPE_CHECKING:
     from gostore.core.slots import PolicySource
 
 Search = tuple[int, dict[str, Any]]
-"""The number of nodes, and the options of a search."""
+"""The arguments of a model-checking run: the number of nodes, and the options."""
 
 
 class _Heard(Exception):
-    """What a check searches."""
+    """Aborts a check and carries the arguments with which it called ``explore``."""
 
 
 class _Listener:
-    """Takes the place of a student's class, to learn what a check searches."""
+    """A stub for the student's class that captures the arguments with which a check calls ``explore``."""
 
     def explore(self, nodes: int, **options: Any) -> None:
         raise _Heard(nodes, options)
 
 
 def promise_of(lab: Lab) -> Search | None:
-    """What the lab's search looks for. None: it has none."""
+    """Return the arguments of the lab's model-checking run, which include its property, or None if it has none."""
     for check in lab.checks:
         if "explore" in check.function.__code__.co_names:
-            with suppress(Exception):  # this one needs more than a search
+            with suppress(Exception):  # this check needs more than `explore`
                 try:
                     check.function(_Listener(), Draws(1))
                 except _Heard as heard:
@@ -54,26 +54,29 @@ def promise_of(lab: Lab) -> Search | None:
 
 
 def begin(lab: Lab, source: PolicySource) -> Any:
-    """A game of one's own."""
+    """Start a new game with the student's class, using the lab's property if it has one."""
     search = promise_of(lab)
     if search is None:
         return play(source)
-    found, always = _setup(source, search)
-    return game_of(found, always)
+    search_setup, always = _setup(source, search)
+    return game_of(search_setup, always)
 
 
 def open_run(
     lab: Lab, source: PolicySource, wrong: Wrong | None, cluster: Any, found: tuple[Search, str] | None
 ) -> Any:
-    """The failure of a check. ``found``: the search and its token, if one has found it."""
+    """Open the failure of a check as a game or a recording, or start a new game if the check passed.
+
+    ``found`` holds the search arguments and the counterexample's token, if model checking found the failure.
+    """
     if wrong is None:
         return begin(lab, source)
-    with suppress(PolicyError):  # the class cannot be copied, as a search must do
+    with suppress(PolicyError):  # the class cannot be copied, which model checking requires
         if found is not None:
             search, token = found
             setting, always = _setup(source, search)
             return open_failure(setting, Token.parse(token), always)
-    with suppress(BadRequest, PolicyError):  # it depends on more than its messages
+    with suppress(BadRequest, PolicyError):  # the run depends on more than its messages
         return play(source, run=cluster)
     return Steps(cluster.events, title=wrong.text, about=events_of(cluster, wrong.about))
 
@@ -81,8 +84,8 @@ def open_run(
 def _setup(source: PolicySource, search: Search) -> tuple[Setup, Any]:
     nodes, options = search
     check, always = judges_of(options.get("check"), options.get("always"))
-    found = setup(
+    search_setup = setup(
         source, nodes, ask=options.get("ask"), check=check, others=options.get("others"),
         channels=options.get("channels", "lossy"), peek=options.get("peek"),
     )  # fmt: skip
-    return found, always
+    return search_setup, always

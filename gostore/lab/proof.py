@@ -1,4 +1,4 @@
-"""Proves a lab: solutions get full marks, and each classical mistake is caught by the check that is meant for it."""
+"""Validate a lab: its solutions must get a full score, and each listed bug must be caught by its intended check."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SEEDS_AT_ONCE: Final = 50
 
 @dataclass(frozen=True, slots=True)
 class Caught:
-    """What became of a mistake. ``caught``: by the check that is named, with its hint."""
+    """The result of grading one listed bug. ``caught`` is true if the intended check failed with the intended hint."""
 
     name: str
     caught: bool
@@ -33,7 +33,10 @@ class Caught:
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """``solutions``: whether each got full marks; their failures are in ``failures``."""
+    """The result of validating a lab's checks against its solutions and its listed bugs.
+
+    ``solutions`` maps each solution's name to whether it got a full score, and ``failures`` describes what went wrong.
+    """
 
     lab: str
     seeds: int
@@ -54,9 +57,9 @@ def prove(
     mistakes: bool = True,
     say: Callable[[str], None] = lambda text: None,
 ) -> Proof:
-    """Grade the solutions on ``seeds`` seeds, and every mistake on the seeds that students are graded on.
+    """Grade the solutions with ``seeds`` seeds, and each listed bug with the seeds that students are graded with.
 
-    ``mistakes``: False grades the solutions alone.
+    If ``mistakes`` is false, only the solutions are graded.
     """
     seeds = lab.seeds if seeds is None else seeds
     solutions = solutions_of(lab)
@@ -74,17 +77,17 @@ def prove(
     caught = []
     for mistake in mistakes_of(lab) if mistakes else ():
         caught.append(_try(lab, mistake, solutions["reference"][0].text, seed))
-        found = caught[-1]
-        by = f"{found.check}, seed {found.seed}" if found.check else "by nothing"
-        say(f"{'caught' if found.caught else 'MISSED'}: {mistake.name} ({by})")
+        outcome = caught[-1]
+        by = f"{outcome.check}, seed {outcome.seed}" if outcome.check else "by nothing"
+        say(f"{'caught' if outcome.caught else 'MISSED'}: {mistake.name} ({by})")
     return Proof(lab.name, seeds, fine, tuple(caught), tuple(failures))
 
 
 def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
-    """The first grade that is not full, or that of the last seeds.
+    """Grade with many seeds in batches, and return the first grade with a failure, or else that of the last batch.
 
-    A submission has processor time for a student's few seeds only. Each time, the directed checks run again: their
-    schedules are the same, but waiting times are drawn.
+    Batches are needed because a submission's CPU budget covers only a few seeds. Each batch repeats the directed checks
+    with the same schedules but other random delays.
     """
     for first in range(seed, seed + seeds, SEEDS_AT_ONCE):
         result = grade(lab, source, seed=first, seeds=min(SEEDS_AT_ONCE, seed + seeds - first), trusted=True,
@@ -95,7 +98,7 @@ def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
 
 
 def _wrong(result: Grade) -> bool:
-    """Other remarks are about the machine."""
+    """Return whether a check failed or the class depends on set order. Other remarks concern only the machine."""
     return SETS in result.remarks or any(check.message for check in result.checks)
 
 
@@ -113,9 +116,9 @@ def _try(lab: Lab, mistake: Mistake, reference: str, seed: int) -> Caught:
 
 
 def report(proof: Proof) -> Iterator[str]:
-    """What is not as it should be, line by line."""
+    """Yield one line for each problem that validating the lab revealed."""
     yield from proof.failures
     for mistake in proof.mistakes:
         if not mistake.caught:
-            found = f"{mistake.check}: {mistake.message} (hint: {mistake.hint})" if mistake.check else "nothing"
-            yield f"mistake {mistake.name!r} was not caught as named; what caught it: {found}"
+            caught_by = f"{mistake.check}: {mistake.message} (hint: {mistake.hint})" if mistake.check else "nothing"
+            yield f"mistake {mistake.name!r} was not caught by its check with its hint; it was caught by: {caught_by}"

@@ -1,4 +1,4 @@
-"""Grades of one or three hundred submissions, and the files in which learning platforms want them."""
+"""Grade one or hundreds of submission files, and write the results in the formats of learning platforms."""
 
 from __future__ import annotations
 
@@ -29,12 +29,16 @@ _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ff
 
 
 _Numbers = tuple[int, int | None, int | None]
-"""The first seed, how many, and the student's own first one."""
+"""The seed arguments for one submission: the first seed, the number of seeds, and the student's first individual seed.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One submission. ``error``: why it could not be graded at all; its points are then 0."""
+    """The grade of one submitted file.
+
+    ``error`` says why it could not be graded at all, in which case it has 0 points.
+    """
 
     file: str
     grade: Grade
@@ -45,13 +49,16 @@ def grade_file(
     lab: Lab, file: Path, seed: int, seeds: int | None, own: int | None = None,
     told: Callable[[CheckResult], None] | None = None, jobs: int = 1,
 ) -> Row:  # fmt: skip
-    """A file that cannot be read, or breaks the grader, is a row like others. The arguments: see :func:`grade`."""
+    """Grade one file. If it is unreadable or crashes the grader, return a row with 0 points instead of raising.
+
+    See :func:`grade` for the other arguments.
+    """
     try:
         submission = read_submission(file)
-        found = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told, jobs=jobs)
+        result = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told, jobs=jobs)
         if file != lab.reference and (name := equal_solution(lab, submission)):
-            found = replace(found, remarks=(*found.remarks, f"the class is that of the lab's own {name}.py"))
-        return Row(str(file), found, found.reason)
+            result = replace(result, remarks=(*result.remarks, f"the class is a copy of the lab's own {name}.py"))
+        return Row(str(file), result, result.reason)
     except GoStoreError as error:
         reason = error.message
     except Exception as error:
@@ -63,32 +70,34 @@ def grade_files(
     lab: Lab, files: Sequence[Path], *, seed: int, seeds: int | None, jobs: int, done: Callable[[Row], None],
     own: Sequence[int] | None = None, told: Callable[[CheckResult], None] | None = None,
 ) -> list[Row]:  # fmt: skip
-    """All of them, in their order; ``done`` gets each as soon as it is graded. ``own``: each student's own first seed.
-    ``told``: gets the first failure of a single file before that.
+    """Grade the files and return their rows in order. ``done`` is called with each row as soon as it is ready.
 
-    After ``KeyboardInterrupt`` those under way are finished, and ``done`` has got them before it is raised. Raises
-    ``NotSupported`` before any is graded, if this installation cannot read one of them.
+    ``own`` holds each student's first individual seed. If there is only one file, ``told`` is called early with its
+    first failure.
+
+    On ``KeyboardInterrupt``, the submissions in progress in worker processes are finished and passed to ``done`` before
+    it propagates. Raises ``NotSupported``, before grading anything, if this installation cannot read one of the files.
     """
     _check_readers(files, lab.class_name)
-    first: list[_Numbers] = [(seed, seeds, own[place] if own else None) for place in range(len(files))]
+    first: list[_Numbers] = [(seed, seeds, own[index] if own else None) for index in range(len(files))]
     if jobs == 1 or len(files) == 1:
         rows = []
         for file, numbers in zip(files, first, strict=True):
             rows.append(grade_file(lab, file, *numbers, told if len(files) == 1 else None, jobs))
             done(rows[-1])
         return rows
-    found: dict[int, Row] = {}
+    finished: dict[int, Row] = {}
 
     def collect(pool: Pool[int, Row]) -> None:
         for number, row in pool:
             if not isinstance(row, Lost):
-                found[number] = row
+                finished[number] = row
                 done(row)
 
     grading = partial(_grading, str(lab.folder), lab.kind, files, first)
-    # A submission whose process died gets another try, alone: another one may have used up the memory.
+    # Retry a submission whose process died, this time alone: another one may have used up the memory.
     for workers in (jobs or processors(), 1):
-        with Pool(grading, [number for number in range(len(files)) if number not in found], workers) as pool:
+        with Pool(grading, [number for number in range(len(files)) if number not in finished], workers) as pool:
             try:
                 collect(pool)
             except KeyboardInterrupt:
@@ -96,15 +105,15 @@ def grade_files(
                 collect(pool)
                 raise
     for number in range(len(files)):
-        if number not in found:
+        if number not in finished:
             reason = "the grader's process ended while it read this submission"
-            found[number] = Row(str(files[number]), nothing(lab, seed, reason), reason)
-            done(found[number])
-    return [found[number] for number in range(len(files))]
+            finished[number] = Row(str(files[number]), nothing(lab, seed, reason), reason)
+            done(finished[number])
+    return [finished[number] for number in range(len(files))]
 
 
 def _check_readers(files: Sequence[Path], class_name: str) -> None:
-    """Without IPython, a notebook with magics would get no points although its class is right."""
+    """Raise ``NotSupported`` if a notebook needs IPython and it is missing; a correct class would get no points."""
     if find_spec("IPython") is not None:
         return
     for file in files:
@@ -113,11 +122,14 @@ def _check_readers(files: Sequence[Path], class_name: str) -> None:
         except NotSupported as error:
             raise NotSupported(f"{file}: {error.message}. No submission was graded") from None
         except GoStoreError:
-            pass  # a row like others
+            pass  # grading reports this error in the file's row
 
 
 def _grading(folder: str, kind: str, files: Sequence[Path], first: Sequence[_Numbers]) -> Callable[[int], Row]:
-    """In another process; checks are functions of a file and cannot travel."""
+    """Initialize a worker process and return its grading function.
+
+    It loads the lab itself, as checks are not picklable.
+    """
     lab = load_lab(Path(folder).parent, Path(folder).name)
     if kind == SCHEDULES:
         from gostore.lab.breaking import schedules_lab
@@ -126,7 +138,7 @@ def _grading(folder: str, kind: str, files: Sequence[Path], first: Sequence[_Num
     return lambda number: grade_file(lab, files[number], *first[number])
 
 
-# what platforms read
+# Output formats
 
 
 def as_figures(row: Row) -> dict[str, Any]:
@@ -136,7 +148,7 @@ def as_figures(row: Row) -> dict[str, Any]:
 
 
 def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> None:
-    """A line for each submission, a column for each check. ``students``: who handed in a file."""
+    """Write a CSV file with a row per submission and a column per check. ``students`` maps a file to its submitter."""
     out = io.StringIO(newline="")
     table = csv.writer(out)
     names = [check.name for check in rows[0].grade.checks]
@@ -148,14 +160,14 @@ def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> N
 
 
 def replace_table(file: Path, text: str) -> None:
-    """A table that is there stays whole until the new one is."""
+    """Write a CSV file atomically, so that an existing file stays intact until the new one is complete."""
     part = file.with_name(f"{file.name}.{os.getpid()}.part")
-    part.write_text(text, encoding="utf-8-sig", errors="replace", newline="")  # with a mark, as Excel needs
+    part.write_text(text, encoding="utf-8-sig", errors="replace", newline="")  # Excel needs the byte-order mark
     part.replace(file)
 
 
 def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None) -> None:
-    """``/autograder/results/results.json`` (gradescope-autograders.readthedocs.io, "Output format")."""
+    """Write Gradescope's ``results.json`` (gradescope-autograders.readthedocs.io, "Output format")."""
     tests = [
         {
             "name": check.name.replace("_", " "), "score": check.points, "max_score": check.points_max,
@@ -169,8 +181,8 @@ def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None
         for check in row.grade.checks
         if check.value is not None
     ]
-    seen = words(check for check in row.grade.checks if not check.hidden)
-    output = "\n".join([row.error, *row.grade.remarks, seen]).strip()
+    glossary_line = words(check for check in row.grade.checks if not check.hidden)
+    output = "\n".join([row.error, *row.grade.remarks, glossary_line]).strip()
     results = {"tests": tests, "leaderboard": ranking, "output": output}
     if execution_time_s is not None:
         results["execution_time"] = round(execution_time_s)
@@ -179,7 +191,11 @@ def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None
 
 
 def write_junit(rows: Sequence[Row], file: Path) -> None:
-    """The XML that every CI shows. GitLab knows a test by its two names, and drops others that have the same."""
+    """Write the results as JUnit XML for CI systems.
+
+    GitLab identifies a test by its class name and name and drops duplicates, so with several submissions the class name
+    includes the file.
+    """
     suites = ElementTree.Element("testsuites")
     for row in rows:
         failures = sum(bool(check.message) for check in row.grade.checks)
@@ -195,15 +211,15 @@ def write_junit(rows: Sequence[Row], file: Path) -> None:
 
 
 def feedback(check: CheckResult) -> str:
-    """What a check says to the student; empty when it passed."""
+    """Return a check's feedback for the student, or an empty string if it passed."""
     return "\n".join(check.told)
 
 
 def words(checks: Iterable[CheckResult]) -> str:
-    """The line that leads from what all these checks say to the glossary; empty if no word needs it."""
+    """Return a line that points to the glossary for terms in the checks' feedback, or an empty string if none occur."""
     return pointer("\n".join(map(feedback, checks)))
 
 
 def _plain(text: str) -> str:
-    """XML has no control characters, and no halves of characters, as Python reads names in another encoding."""
+    """Replace characters that XML forbids: control characters, and the surrogates in undecodable file names."""
     return _NO_XML.sub("?", text)

@@ -1,4 +1,4 @@
-"""What became of a submission: the result of each check, and the grade."""
+"""The results of grading a submission: one result per check, and the overall grade."""
 
 from __future__ import annotations
 
@@ -11,15 +11,19 @@ from typing import Final
 from gostore.usercode.failures import collecting
 
 NOT_RUN: Final = "No check has run yet. Mend this first."
-"""The hint of all checks of a submission that cannot be graded."""
+"""The hint that every check shows when a submission cannot be graded at all."""
 
 ON_A_COMPUTER: Final = "on a computer: this check runs in real processes, which a browser tab does not have"
-"""The message of a check that cannot run here. Nothing is wrong with the class."""
+"""The message of a check that cannot run in the browser. It does not indicate a bug in the class."""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """``message``: why it failed, empty when it passed; ``value``: its figure for the ranking, if it has one."""
+    """The result of one check on one submission.
+
+    ``message`` says why the check failed, and is empty if it passed. ``value`` is its metric for the leaderboard, if it
+    has one.
+    """
 
     name: str
     points: int
@@ -31,16 +35,19 @@ class CheckResult:
     value: float | None = None
     hidden: bool = False
     late: str = ""
-    """When it was too late to keep the promise, if that is known."""
+    """A description of the step after which the violation was unavoidable, or an empty string if it is unknown."""
 
     @property
     def missing(self) -> bool:
-        """Whether points are missing for something that is wrong."""
+        """Whether points were lost, other than because the check cannot run in the browser."""
         return self.points < self.points_max and self.message != ON_A_COMPUTER
 
     @property
     def told(self) -> list[str]:
-        """What a student reads when it failed, part by part. Every report shows all parts; empty if it passed."""
+        """The parts of the feedback for the student, all of which every report shows.
+
+        It is empty if the check passed.
+        """
         if not self.message:
             return []
         if not self.hint:
@@ -54,7 +61,7 @@ class CheckResult:
 
 @dataclass(frozen=True, slots=True)
 class Grade:
-    """``remarks``: what the student should know and what costs no points."""
+    """The results of all checks on one submission. ``remarks`` are notes for the student that cost no points."""
 
     lab: str
     checks: tuple[CheckResult, ...]
@@ -70,14 +77,14 @@ class Grade:
 
     @property
     def reason(self) -> str:
-        """Why no check has run; empty if one has."""
+        """The reason why no check could run, or an empty string if any check ran."""
         ran = any(result.hint != NOT_RUN for result in self.checks)
         return "" if ran or not self.checks else self.checks[0].message
 
 
 @contextmanager
 def quiet() -> Iterator[None]:
-    """Errors of a submission belong into its report, not into the log."""
+    """Suppress the logging of protocol errors in this block, because a submission's errors belong in its report."""
     log = logging.getLogger("gostore.protocol")
     before, log.disabled = log.disabled, True
     try:

@@ -1,7 +1,7 @@
-"""A search over all orders (``gostore.explore``) in two processes: the class runs in the student's, the search here.
+"""Model checking of a sandboxed class: its callbacks run in the sandbox, and :mod:`gostore.explore` in the grader.
 
-The student's process keeps the class's objects and numbers their states; it is asked what one callback does in one of
-them. Its answers are actions, as those of any node are.
+The sandbox process holds the protocol objects and assigns numbers to their states. The grader asks it to run one
+callback in a given state, and it replies with actions, as any node does.
 """
 
 from __future__ import annotations
@@ -24,9 +24,10 @@ if TYPE_CHECKING:
 
 
 class Hosted:
-    """In the student's process: answers what :class:`RemoteCallbacks` asks. ``packed``: makes a message of actions.
+    """The sandbox side of model checking, which serves the requests of :class:`RemoteCallbacks`.
 
-    ``nodes``: those of a simulation, at whose present moment a search may begin.
+    ``packed`` encodes actions for the reply. ``nodes`` holds the nodes of a running simulation, from whose current
+    state a search may start.
     """
 
     def __init__(
@@ -43,7 +44,7 @@ class Hosted:
         self._apps: list[Apps] = []
 
     def begin(self, answers: str, shared: list[list[str]], clock: bool) -> int:
-        """A further search; its number."""
+        """Start a new search and return its number."""
         names = {(owner, name) for owner, name in shared}
         self._apps.append(Apps([self._program] * NODES_MAX, Answers(answers), names, clock))
         return len(self._apps) - 1
@@ -83,7 +84,7 @@ class Hosted:
 
 
 class RemoteCallbacks:
-    """Here: a :class:`~gostore.explore.apps.Callbacks` of a student's process."""
+    """The grader's side of model checking: :class:`~gostore.explore.apps.Callbacks` forwarded to the sandbox."""
 
     def __init__(self, student: Student, answers: str, shared: set[tuple[str, str]], clock: bool) -> None:
         self._student = student
@@ -119,7 +120,11 @@ class RemoteCallbacks:
         return [[short(name), short(text)] for name, text in _pairs(answer, str, str)[:ATTRIBUTES_MAX]]
 
     def _ask(self, what: str, *args: Any) -> Ran:
-        """Raises :class:`Depends`, :class:`PolicyError`, and :class:`~gostore.lab.remote.StudentError`."""
+        """Run a search operation in the sandbox, and decode the resulting state and actions.
+
+        Raises :class:`Depends` or :class:`PolicyError` if the sandbox reports one, and
+        :class:`~gostore.lab.remote.StudentError` if its reply is malformed.
+        """
         from gostore.lab.remote import StudentError, action_of
 
         match self._student.ask("search", what, self._search, *args):
@@ -128,14 +133,16 @@ class RemoteCallbacks:
             case ["refused", str(why)]:
                 raise PolicyError(why)
             case ["ran", int(app), list(batches)]:
-                with contextlib.suppress(Exception):  # whatever else the process may have sent
-                    actions = [[action_of(self._student, self._known, *one) for one in batch] for batch in batches]
+                with contextlib.suppress(Exception):  # the process may have sent anything
+                    actions = [
+                        [action_of(self._student, self._known, *encoded) for encoded in batch] for batch in batches
+                    ]
                     return Ran(app, actions)
         raise StudentError("the student's process sent an unreadable answer")
 
 
 def _pairs(answer: Any, *kinds: type) -> list[Any]:
-    """Raises :class:`~gostore.lab.remote.StudentError` for anything else: the process may have sent it."""
+    """Return ``answer`` if it lists pairs of these types, else raise :class:`~gostore.lab.remote.StudentError`."""
     from gostore.lab.remote import StudentError
 
     if isinstance(answer, list) and all(isinstance(pair, list) and (*map(type, pair),) == kinds for pair in answer):
@@ -144,7 +151,7 @@ def _pairs(answer: Any, *kinds: type) -> list[Any]:
 
 
 def generator_of(state: list[Any], other: Any) -> Any:
-    """The generator that a state describes: that of a search, or ``other`` in this state."""
+    """Restore a random generator from ``state``: the model checker's fixed one, or ``other`` set to that state."""
     if state[0] == Answers.STATE:
         return Answers(*state[1])
     other.setstate((state[0], tuple(state[1]), state[2]))

@@ -1,7 +1,7 @@
-"""Sets in what a student's class returns. They are no plain values, but one forgotten ``sorted()`` is a small mistake.
+"""Encode sets that a student's class returns. Sets are not serializable, but a missing ``sorted()`` is a minor bug.
 
-A set reaches the student's other objects as a set. The checks see its members in order, and cannot send it: the check
-that measures or judges the value itself fails, and the others do not.
+The student's other objects receive such a value as a set. The checks see its members in sorted order but cannot
+serialize it. So only the check that measures or inspects the value itself fails, and the others are unaffected.
 """
 
 from __future__ import annotations
@@ -15,7 +15,10 @@ _MARK: Final = "\0set"
 
 
 class Members(Sequence[Any]):
-    """Those of a set that the class returned. Neither a list nor a set, so :func:`pack` refuses it."""
+    """The sorted members of a set that the class returned.
+
+    It is neither a list nor a set, so :func:`pack` rejects it.
+    """
 
     def __init__(self, members: Iterable[Any]) -> None:
         self._members = list(members)
@@ -36,7 +39,7 @@ class Members(Sequence[Any]):
 
 
 def pack_with_sets(value: Any) -> bytes:
-    """Raises as :func:`pack` does, for anything else that cannot be sent."""
+    """Serialize ``value`` like :func:`pack`, but also accept sets. Other unserializable values raise as usual."""
     try:
         return pack(value)
     except TypeError:
@@ -47,7 +50,7 @@ def pack_with_sets(value: Any) -> bytes:
 
 
 def unpack_with_sets(data: bytes, made: Callable[[list[Any]], Any]) -> Any:
-    """``made``: what becomes of the members of a set."""
+    """Deserialize the output of :func:`pack_with_sets`. ``made`` builds each set from the list of its members."""
     value = unpack(data)
     return _restored(value[1], made) if _is_marked(value) else value
 
@@ -65,9 +68,9 @@ def _restored(value: Any, made: Callable[[list[Any]], Any]) -> Any:
 
 
 def _with_each(change: Callable[[Any], Any], value: Any) -> Any:
-    """A collection with its values changed; anything else as it is."""
+    """Apply ``change`` to each value of a dictionary, list or tuple. Return anything else unchanged."""
     if isinstance(value, dict):
-        return {key: change(one) for key, one in value.items()}
+        return {key: change(item) for key, item in value.items()}
     return type(value)(map(change, value)) if type(value) in (list, tuple) else value
 
 

@@ -1,4 +1,4 @@
-"""Whose submission a file is, and the seeds on which it is graded."""
+"""Identify the student who submitted a file, and derive that student's individual seeds."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ from gostore.core.errors import BadRequest
 SECRET_BYTES_MIN: Final = 16
 
 SUBMITTED: Final = "submitted"
-"""nbgrader's folder of what students handed in."""
+"""The name of the folder in which nbgrader keeps the students' submissions."""
 
 _COURSE: Final = ("source", "gradebook.db", "nbgrader_config.py")
-"""One of these is beside it."""
+"""The entries that identify an nbgrader course. At least one of them is next to the folder of submissions."""
 
 _EXPORTED: Final = "submission_metadata.yml"
-"""Gradescope's list of who handed in what, beside the folders ``submission_NUMBER`` of an export."""
+"""The file in a Gradescope export that lists the submitters, next to the ``submission_NUMBER`` folders."""
 
 _MOODLE: Final = re.compile(r"([^/\\]*?)(?:_(\d+))?_assignsubmission_")
 
 
 class Folder(NamedTuple):
-    """Moodle's name for a submission: of a person or a group, with the number of either.
+    """The name and number of the person or group in the folder name of a Moodle submission.
 
-    The default group, of all who are in no other one, has no number.
+    The default group, which holds everyone who is in no other group, has no number.
     """
 
     name: str
@@ -38,19 +38,22 @@ class Folder(NamedTuple):
 
 
 class CoursePlace(NamedTuple):
-    """Whose submission a file is in a course of nbgrader, and for what."""
+    """The student and the assignment to which a file in an nbgrader course belongs."""
 
     student: str
     assignment: str
 
 
 def is_course(folder: Path) -> bool:
-    """Whether nbgrader keeps a course in this folder."""
+    """Return whether ``folder`` is the root of an nbgrader course."""
     return (folder / SUBMITTED).is_dir() and any((folder / name).exists() for name in _COURSE)
 
 
 def nbgrader_place(file: Path) -> CoursePlace | None:
-    """Of ``COURSE/submitted/STUDENT/ASSIGNMENT/NOTEBOOK.ipynb`` or its graded copy; None for a file from elsewhere."""
+    """Return the student and assignment of a file in an nbgrader course, or None for any other file.
+
+    The path is ``COURSE/submitted/STUDENT/ASSIGNMENT/NOTEBOOK.ipynb``, or that of its autograded copy.
+    """
     parents = file.absolute().parents
     for assignment, student, step, course in zip(parents, parents[1:], parents[2:], parents[3:], strict=False):
         if step.name in (SUBMITTED, "autograded") and is_course(course):
@@ -59,20 +62,23 @@ def nbgrader_place(file: Path) -> CoursePlace | None:
 
 
 def exported_folder(file: Path) -> Path | None:
-    """The folder of one submission in an export of Gradescope; None for a file from elsewhere."""
+    """Return the submission folder that contains ``file`` in a Gradescope export, or None if it is not in one."""
     parents = file.absolute().parents
     return next((folder for folder in parents if (folder.parent / _EXPORTED).is_file()), None)
 
 
 def _submitters(folder: Path) -> str:
-    """The e-mail addresses of all who handed in, as the autograder on Gradescope names them; empty if not known."""
+    """Return the submitters' e-mail addresses, as the Gradescope autograder writes them, or ``""`` if unknown."""
     export = folder.parent / _EXPORTED
     return _exported(export, export.stat().st_mtime_ns).get(folder.name, "")
 
 
 @lru_cache(maxsize=1)
 def _exported(export: Path, _changed: int) -> dict[str, str]:
-    """The submitters in all folders. The file also has the results of a whole class, so it is read once."""
+    """Map each submission folder to its submitters.
+
+    This is cached, as the file also holds the whole class's results.
+    """
     text = export.read_text(encoding="utf-8", errors="replace")
     entries = re.split(r"^([^\s:]+):[ \t]*$", text, flags=re.MULTILINE)
     people = (set(re.findall(r":email: *['\"]?([^'\"\s]+)", entry)) for entry in entries[2::2])
@@ -80,13 +86,13 @@ def _exported(export: Path, _changed: int) -> dict[str, str]:
 
 
 def moodle_folder(file: Path) -> Folder | None:
-    """What Moodle's download says about a file; None for a file from elsewhere."""
-    found = _MOODLE.search(str(file))
-    return Folder(_plain(found[1]), found[2] or "") if found else None
+    """Return the submitter that Moodle's download encodes in the path of ``file``, or None for other paths."""
+    match = _MOODLE.search(str(file))
+    return Folder(_plain(match[1]), match[2] or "") if match else None
 
 
 def in_file_names(name: str) -> set[str]:
-    """How a group's name may be spelled in Moodle's file names, which lack some characters."""
+    """Return the possible spellings of a group's name in Moodle's file names, which omit some characters."""
     return {_plain(name), _plain(html.escape(name, quote=False))} - {""}
 
 
@@ -96,13 +102,16 @@ def _plain(name: str) -> str:
 
 
 def student_of(file: Path, given: Sequence[Path]) -> str:
-    """Moodle's number of the participant or group, the name in nbgrader, or the e-mail addresses in an export of
-    Gradescope; else the folder of one student below the nearest given folder; else the file's name.
+    """Return an identifier for the student or group that submitted ``file``.
+
+    This is Moodle's participant or group number, the nbgrader student name, or the e-mail addresses in a Gradescope
+    export. Otherwise it is the subfolder below the nearest ``given`` folder, or else the file's name without its
+    suffix.
     """
     if (known := moodle_folder(file)) and known.number:
         return known.number
-    if place := nbgrader_place(file):
-        return place.student
+    if location := nbgrader_place(file):
+        return location.student
     if (exported := exported_folder(file)) and (people := _submitters(exported)):
         return people
     inside = [file.relative_to(folder).parts for folder in given if folder in file.parents]
@@ -111,7 +120,10 @@ def student_of(file: Path, given: Sequence[Path]) -> str:
 
 
 def read_secret(file: Path) -> bytes:
-    """The teacher's secret. Raises :class:`BadRequest` for one that is easily guessed, and ``OSError``."""
+    """Read the teacher's secret for individual seeds.
+
+    Raises :class:`BadRequest` if it is too short, and ``OSError`` if the file cannot be read.
+    """
     secret = file.read_bytes().strip()
     if len(secret) < SECRET_BYTES_MIN:
         raise BadRequest(
@@ -121,6 +133,6 @@ def read_secret(file: Path) -> bytes:
 
 
 def seed_of(secret: bytes, student: str, lab: str) -> int:
-    """The first seed of a student in a lab: the same each time, and not to be guessed without the secret."""
+    """Return a student's first individual seed for a lab. It is deterministic, but unpredictable without the secret."""
     digest = hmac.digest(secret, f"{lab}\n{student}".encode("utf-8", "surrogatepass"), "sha256")
     return 1 + int.from_bytes(digest[:4], "big") % 1_000_000_000

@@ -1,8 +1,8 @@
-"""Reads what students hand in: a notebook or a Python file, in whatever encoding their editor chose.
+"""Read a student's submission: a notebook or a Python file, in any common text encoding.
 
-Cells are read as IPython reads them: magics, ``!commands`` and ``name?`` are no errors, and a cell with a syntax error
-takes no other cell with it. Of all that, grading runs only what the class needs: from its definition on, the statements
-that define the names which it uses. So a cell that starts a cluster, draws a picture or deletes a file is never run.
+Cells are read as IPython reads them: magics, ``!commands`` and ``name?`` are accepted, and a syntax error affects only
+its own cell. Grading runs only the class and the statements that it transitively depends on. A cell that starts a
+cluster, draws a plot or deletes a file is therefore never run.
 """
 
 from __future__ import annotations
@@ -26,27 +26,33 @@ from gostore.core.slots import PolicySource
 from gostore.usercode.written import Cell, source_in_text
 
 SIZE_BYTES_MAX: Final = 32 << 20
-"""Of a file. Notebooks with pictures are large; their code is not."""
+"""The maximum size of a submitted file, in bytes. It is generous because images make notebooks large."""
 
 CODE_BYTES_MAX: Final = 1 << 20
 
 NAMES_MAX: Final = 5
-"""Files or classes that an error names."""
+"""The maximum number of files or classes that an error message lists."""
 
 _TYPED: Final = "onlinetext.html"
-"""Moodle's name for it; without folders, the student's name comes first."""
+"""The file name suffix of text typed into Moodle's text box.
+
+In a download without folders, the student's name precedes it.
+"""
 
 _CLASS: Final = re.compile(r"^class\s+(\w+)", re.MULTILINE)
 _CODE: Final = re.compile(r"\.(py|ipynb)(\.txt|\.json)?$", re.IGNORECASE)
 
 
 Submission = Sequence[Cell]
-"""What was handed in: the cells of a notebook, or a Python file as one cell."""
+"""A submission: the code cells of a notebook, or a Python file as a single cell."""
 
 
 def read_submission(path: Path) -> Submission:
-    """A ``.py`` file or a notebook. Raises ``NotFound`` and ``BadRequest``."""
-    if is_typed(path):  # its editor removes the indentation of code
+    """Read the code cells of a notebook or Python file, which may be the only such file in a zip archive.
+
+    Raises ``NotFound`` if the file cannot be read, and ``BadRequest`` if it is too large, empty or in another format.
+    """
+    if is_typed(path):  # Moodle's editor removes the indentation of code
         raise BadRequest(f"{path}: typed into Moodle's text box; hand in a notebook (.ipynb) or a Python file (.py)")
     try:
         with path.open("rb") as file:
@@ -70,35 +76,35 @@ def read_submission(path: Path) -> Submission:
 
 
 def _unzipped(data: bytes, path: Path) -> tuple[Path, bytes]:
-    """The only submission in a zip archive, with its name."""
+    """Return the name and content of the only notebook or Python file in a zip archive."""
     try:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:
             parts = {entry: Path(entry.filename).parts for entry in archive.infolist() if not entry.is_dir()}
-            found = [e for e, p in parts.items() if is_code(Path(*p)) and not any(map(is_hidden, p))]
-            if len(found) != 1:
-                names = ", ".join(entry.filename for entry in found[:NAMES_MAX]) or "no notebook and no Python file"
+            entries = [e for e, p in parts.items() if is_code(Path(*p)) and not any(map(is_hidden, p))]
+            if len(entries) != 1:
+                names = ", ".join(entry.filename for entry in entries[:NAMES_MAX]) or "no notebook and no Python file"
                 raise BadRequest(
                     f"{path}: expected one notebook or Python file in this archive; it has {names}. Unpack it first"
                 )
-            if found[0].file_size > SIZE_BYTES_MAX:
-                raise BadRequest(f"{path}: {found[0].filename} is larger than {SIZE_BYTES_MAX >> 20} MiB")
-            return Path(found[0].filename), archive.read(found[0])
-    except (zipfile.BadZipFile, RuntimeError, NotImplementedError, zlib.error) as error:  # damaged, or with a password
+            if entries[0].file_size > SIZE_BYTES_MAX:
+                raise BadRequest(f"{path}: {entries[0].filename} is larger than {SIZE_BYTES_MAX >> 20} MiB")
+            return Path(entries[0].filename), archive.read(entries[0])
+    except (zipfile.BadZipFile, RuntimeError, NotImplementedError, zlib.error) as error:  # damaged or encrypted
         raise BadRequest(f"{path}: this archive cannot be read ({error}); unpack it first") from None
 
 
 def is_code(path: Path) -> bool:
-    """Whether its name is that of a notebook or Python file, perhaps with what browsers and mail programs append."""
+    """Return whether the name is that of a notebook or Python file, even if a browser or mailer has added a suffix."""
     return _CODE.search(path.name) is not None
 
 
 def is_typed(path: Path) -> bool:
-    """Whether Moodle made this file of what a student typed into its text box, beside the files or instead of one."""
+    """Return whether Moodle created this file from text that a student typed into its text box."""
     return path.name.endswith(_TYPED)
 
 
 def is_packed(path: Path) -> bool:
-    """Whether this is a zip archive that :func:`read_submission` reads."""
+    """Return whether ``path`` is a zip archive that :func:`read_submission` can read."""
     try:
         return path.suffix.lower() == ".zip" and bool(read_submission(path))
     except GoStoreError:
@@ -106,12 +112,16 @@ def is_packed(path: Path) -> bool:
 
 
 def is_hidden(part: str) -> bool:
-    """Checkpoints, caches and what macOS adds to a zip: a part of their path begins so."""
+    """Return whether a path component marks a checkpoint, a cache, or metadata that macOS adds to a zip archive."""
     return part.startswith((".", "__"))
 
 
 def decoded(data: bytes) -> str:
-    """Text in the encoding that a byte-order mark, zero bytes or a coding line say; else UTF-8, else Windows-1252."""
+    """Decode a file's bytes and normalize its line endings.
+
+    A byte-order mark, null bytes or a coding line determine the encoding. The default is UTF-8, and the fallback is
+    Windows-1252.
+    """
     encoding = encoding_of(data)
     if encoding is None:
         try:
@@ -126,7 +136,7 @@ def decoded(data: bytes) -> str:
 
 
 _CELL_TYPES: Final = ("code", "markdown", "raw", "heading", "html")
-"""The last two are of nbformat 2 and 3."""
+"""The valid types of notebook cells. The last two exist only in nbformat 2 and 3."""
 
 
 def _cells(text: str, path: Path) -> list[Cell]:
@@ -154,7 +164,7 @@ def _cells(text: str, path: Path) -> list[Cell]:
         raise BadRequest(f"{path}: not a notebook: expected JSON with the cells of nbformat 2, 3 or 4") from None
 
 
-# code
+# Extracting the class
 
 
 def cells_of(submission: str | Submission | PolicySource) -> Submission:
@@ -163,9 +173,9 @@ def cells_of(submission: str | Submission | PolicySource) -> Submission:
 
 
 def needed(submission: str | Submission | PolicySource, class_name: str) -> PolicySource:
-    """The class with all that it needs, and nothing else.
+    """Extract the source of the class ``class_name`` and its dependencies from a submission.
 
-    Raises :class:`BadRequest` when nothing defines it, and when it imports a module that is not installed.
+    Raises :class:`BadRequest` if the class is not defined, or imports a module that is not installed.
     """
     if isinstance(submission, PolicySource):
         return submission
@@ -184,9 +194,9 @@ def needed(submission: str | Submission | PolicySource, class_name: str) -> Poli
 
 
 def _spelled_otherwise(names: Sequence[str], class_name: str) -> str:
-    """``cart`` or ``CART`` for ``Cart``; empty if there is no such class, or more than one."""
-    found = [name for name in names if name.replace("_", "").lower() == class_name.lower()]
-    return found[0] if len(found) == 1 and found[0] != class_name else ""
+    """Return the one name that differs from ``class_name`` only in case or underscores, or an empty string."""
+    matches = [name for name in names if name.replace("_", "").lower() == class_name.lower()]
+    return matches[0] if len(matches) == 1 and matches[0] != class_name else ""
 
 
 def _check_modules(source: PolicySource) -> None:

@@ -80,7 +80,7 @@ def test_another_file_is_refused_before_the_work_and_stays_as_it_is(five: Lab, c
     for name in ("notes.txt", "other.db", "empty.db"):
         before = (course / name).read_bytes()
         said = graded(five, course, course / name)
-        assert "no gradebook.db of nbgrader" in said
+        assert "not an nbgrader gradebook.db" in said
         assert "submitted" not in said
         assert (course / name).read_bytes() == before
 

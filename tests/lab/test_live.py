@@ -68,7 +68,7 @@ def test_what_works_in_the_simulation_alone_is_said() -> None:
         assert hasattr(cluster, "sim"), "it is real"
 
     try:
-        with pytest.raises(Wrong, match="in real processes: it is real"):
+        with pytest.raises(Wrong, match="in real processes failed: it is real"):
             subject.in_both_worlds(2, script)
         _, real = subject.clusters
         assert (real.parted, real.delivered("n2")) == (None, [("n1", 5)])

@@ -205,7 +205,7 @@ def test_a_submission_that_takes_for_ever_in_small_steps_is_ended(five: Lab, mon
     monkeypatch.setattr(remote, "ASKED_EACH", 1)
     result = grade(five, GOOD)
     assert result.points == 0
-    assert "processor time in one check" in result.checks[0].message
+    assert "CPU time in one check" in result.checks[0].message
     monkeypatch.setattr(remote, "CHECK_S_MAX", 60.0)
     monkeypatch.setattr(remote, "SUBMISSION_S_MAX", -1.0)
     result = grade(five, GOOD)
