@@ -1,4 +1,4 @@
-"""Workloads with their checks for programs that speak Maelstrom's protocol. See ``docs/languages.md``."""
+"""Workloads and their checkers for programs that speak Maelstrom's protocol. See ``docs/languages.md``."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ WORKLOADS: Final[dict[str, type[Workload]]] = {
 
 
 def workload_named(name: str) -> type[Workload]:
-    """Raises :class:`BadRequest` that lists the names."""
+    """Return the workload class with this name.
+
+    Raises :class:`BadRequest`, listing the valid names, if there is none.
+    """
     if name not in WORKLOADS:
-        raise BadRequest(f"there is no workload {name!r}; there are {', '.join(WORKLOADS)}")
+        raise BadRequest(f"there is no workload {name!r}; choose one of {', '.join(WORKLOADS)}")
     return WORKLOADS[name]

@@ -1,7 +1,7 @@
-"""``g-counter`` and ``pn-counter``: in the end, every node knows the sum of all that was added.
+"""The ``g-counter`` and ``pn-counter`` workloads: every node must eventually report the sum of all additions.
 
-Only the last reads are judged. Each must be the sum of all acknowledged numbers, and of any of those whose outcome is
-unknown.
+Only the final reads are checked. Each must equal the sum of all acknowledged additions plus any subset of those whose
+outcome is unknown.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from gostore.workloads.requests import INTEGER, Request
 from gostore.workloads.workload import Judgement, Workload
 
 LAST: Final = "last"
-"""The argument of the reads at the end."""
+"""The argument that marks a final read in the history."""
 
 SUMS_SHOWN: Final = 10
 
 
 class GrowOnlyCounter(Workload):
-    """Half of the requests add a small number; the others read."""
+    """The ``g-counter`` workload: half of the requests add a small non-negative number, and the others read the sum."""
 
     name = "g-counter"
     title = "a counter that only grows"
@@ -48,21 +48,23 @@ class GrowOnlyCounter(Workload):
         for operation in adds:
             if operation.outcome is not Outcome.OK:
                 possible |= {value + operation.argument for value in possible}
-        found = Judgement(figures={"sum": total, "possible_sums": len(possible)})
+        judgement = Judgement(figures={"sum": total, "possible_sums": len(possible)})
         last = [operation for operation in history if operation.argument == LAST and operation.outcome is Outcome.OK]
         for read in last:
             if read.result not in possible:
                 few = ", ".join(map(str, sorted(possible)[:SUMS_SHOWN])) + (
                     ", ..." if len(possible) > SUMS_SHOWN else ""
                 )
-                found.problems.append(f"process {read.process} read {read.result} in the end; possible: {few}")
-                found.time_s = found.time_s or read.returned_s
+                judgement.problems.append(f"process {read.process} read {read.result} in the end; possible: {few}")
+                judgement.time_s = judgement.time_s or read.returned_s
         if not last:
-            found.unknown.append("no read has succeeded in the end")
-        return found
+            judgement.unknown.append("none of the final reads succeeded")
+        return judgement
 
 
 class UpDownCounter(GrowOnlyCounter):
+    """The ``pn-counter`` workload: like ``g-counter``, but additions may be negative."""
+
     name = "pn-counter"
     title = "a counter that grows and shrinks"
     deltas = (-5, 4)

@@ -1,4 +1,4 @@
-"""``echo`` and ``unique-ids``: what each answer has to be can be said at once."""
+"""The ``echo`` and ``unique-ids`` workloads, whose replies can be checked without regard to their order."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from gostore.workloads.workload import Judgement, Workload
 
 
 class Echo(Workload):
-    """The answer is what was sent."""
+    """The ``echo`` workload: each reply must contain the text of its request."""
 
     name = "echo"
     title = "send back what a client sends"
@@ -20,19 +20,19 @@ class Echo(Workload):
         return Request("echo", {"echo": text}, {"echo": ANY}, lambda body: body["echo"], argument=text)
 
     def judge(self, history: History) -> Judgement:
-        found = Judgement()
+        judgement = Judgement()
         for operation in history:
             if operation.outcome is not Outcome.OK:
-                found.problems.append(f"{operation.argument!r} was not answered: {operation.error}")
+                judgement.problems.append(f"{operation.argument!r} was not answered: {operation.error}")
             elif operation.result != operation.argument:
-                found.problems.append(f"{operation.argument!r} came back as {short(operation.result)!r}")
-            if found.problems and found.time_s is None:
-                found.time_s = operation.returned_s
-        return found
+                judgement.problems.append(f"{operation.argument!r} came back as {short(operation.result)!r}")
+            if judgement.problems and judgement.time_s is None:
+                judgement.time_s = operation.returned_s
+        return judgement
 
 
 class UniqueIds(Workload):
-    """No two answers are equal."""
+    """The ``unique-ids`` workload: no two replies may contain the same identifier."""
 
     name = "unique-ids"
     title = "generate identifiers that are globally unique"
@@ -42,14 +42,14 @@ class UniqueIds(Workload):
         return Request("generate", {}, {"id": ANY}, lambda body: body["id"])
 
     def judge(self, history: History) -> Judgement:
-        found = Judgement()
+        judgement = Judgement()
         seen: dict[object, int] = {}
         for operation in history:
             if operation.outcome is Outcome.OK:
                 identifier = freeze(operation.result)
                 if identifier in seen:
-                    found.problems.append(f"the id {short(operation.result)!r} was generated twice")
-                    found.time_s = found.time_s or operation.returned_s
+                    judgement.problems.append(f"the id {short(operation.result)!r} was generated twice")
+                    judgement.time_s = judgement.time_s or operation.returned_s
                 seen[identifier] = 1
-        found.figures = {"ids": len(seen), "duplicates": len(found.problems)}
-        return found
+        judgement.figures = {"ids": len(seen), "duplicates": len(judgement.problems)}
+        return judgement

@@ -1,7 +1,8 @@
-"""``kafka``: logs by key, as in a message broker. Messages are sent, polled from an offset, and offsets committed.
+"""The ``kafka`` workload: one append-only log per key, as in a message broker.
 
-Offsets of a key grow, and may have gaps. A poll returns messages from the offset that was asked for, without leaving
-out any. What was acknowledged must be read by the end.
+Clients send messages, poll from an offset, and commit offsets. The offsets of a key must increase, but may have gaps. A
+poll must return messages from the requested offset on without skipping any. Every acknowledged message must have been
+read by the end of the run.
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ from gostore.workloads.requests import ARRAY, INTEGER, Kind, Request
 from gostore.workloads.workload import Judgement, Workload
 
 KEYS: Final = 8
-"""Keys in use at a time."""
+"""The number of keys that are in use at a time."""
 WRITES_EACH_KEY: Final = 256
-"""Then a new key takes the place of the old one."""
+"""The number of messages sent to a key before a new key replaces it."""
 ASSIGN: Final = 0.05
-"""How often a client chooses other keys."""
+"""The probability that a client's next request assigns it a new set of keys."""
 SHOWN_MAX: Final = 5
-"""Examples of each kind of error."""
+"""The maximum number of examples reported for each kind of anomaly."""
 
 
 def _is_offsets(value: Any) -> bool:
@@ -43,7 +44,7 @@ MESSAGES: Final = Kind("an object {key: [[offset, message], ...]}", _is_messages
 
 
 class Consumer:
-    """What a worker reads: the next offset of each of its keys."""
+    """The read position of one client: the next offset to poll for each of its keys, and the offsets to commit."""
 
     def __init__(self) -> None:
         self.next: dict[str, int] = {}
@@ -52,6 +53,8 @@ class Consumer:
 
 
 class Kafka(Workload):
+    """The ``kafka`` workload: clients append to per-key logs, poll them, and commit their offsets."""
+
     name = "kafka"
     title = "logs that clients append to and read from"
     final = True
@@ -61,14 +64,14 @@ class Kafka(Workload):
         self._keys = [str(number) for number in range(KEYS)]
         self._sent: dict[str, int] = defaultdict(int)
         self._acknowledged: dict[str, int] = {}
-        """Key -> the highest offset of an acknowledged message."""
+        """Maps each key to the highest offset of an acknowledged message."""
         self._clients: dict[int, Consumer] = defaultdict(Consumer)
         self._last: dict[int, dict[str, int]] = {}
 
     def next(self, worker: int, process: int) -> Request:
         client, rng = self._clients[worker], self.rng
         if client.process != process:
-            # Another client took over, which has not read anything.
+            # The worker continues as a new process, which has not read anything yet.
             client = self._clients[worker] = Consumer()
             client.process = process
         if client.to_commit:
@@ -82,11 +85,11 @@ class Kafka(Workload):
             )  # fmt: skip
         if rng.random() < 0.5:
             return self._poll(client.next)
-        place = rng.randrange(len(self._keys))
-        key = self._keys[place]
+        index = rng.randrange(len(self._keys))
+        key = self._keys[index]
         self._sent[key] = message = self._sent[key] + 1
         if message >= WRITES_EACH_KEY:
-            self._keys[place] = str(max(map(int, self._sent)) + KEYS)
+            self._keys[index] = str(max(map(int, self._sent)) + KEYS)
         fields = {"key": key, "msg": message}
         return Request("send", fields, {"offset": INTEGER}, lambda body: body["offset"], key, message)
 
@@ -97,7 +100,10 @@ class Kafka(Workload):
         return Request("poll", {"offsets": dict(offsets)}, {"msgs": MESSAGES}, result, argument=dict(offsets))
 
     def last(self, worker: int, process: int) -> Request | None:
-        """From the beginning, until it has seen the last acknowledged message of every key."""
+        """Return the next final poll, or None once the worker has read up to the last acknowledged offsets.
+
+        The final polls start again from offset 0.
+        """
         offsets = self._last.setdefault(worker, dict.fromkeys(self._sent, 0))
         if all(offsets[key] > highest for key, highest in self._acknowledged.items()):
             return None
@@ -121,11 +127,13 @@ class Kafka(Workload):
 
 
 class _Judge:
+    """Checks the history of a ``kafka`` run for lost, duplicated, skipped and reordered messages."""
+
     def __init__(self, history: History) -> None:
         self._history = history
         self._problems: dict[str, list[tuple[str, float | None]]] = defaultdict(list)
         self._logs: dict[str, dict[int, Any]] = defaultdict(dict)
-        """Key -> offset -> message, by acknowledgements and polls."""
+        """The logs, as key -> offset -> message, reconstructed from acknowledgements and polls."""
         self._read: dict[str, set[Any]] = defaultdict(set)
 
     def judge(self) -> Judgement:
@@ -145,13 +153,15 @@ class _Judge:
         self._judge_logs(sends)
         self._judge_polls(polls, sends)
         self._judge_sends()
-        found = Judgement(figures={"keys": len(self._logs), "errors": {k: len(v) for k, v in self._problems.items()}})
+        judgement = Judgement(
+            figures={"keys": len(self._logs), "errors": {k: len(v) for k, v in self._problems.items()}}
+        )
         for name, problems in self._problems.items():
             more = f" (and {len(problems) - SHOWN_MAX} more)" if len(problems) > SHOWN_MAX else ""
-            found.problems.append(f"{name}: {'; '.join(text for text, _ in problems[:SHOWN_MAX])}{more}")
+            judgement.problems.append(f"{name}: {'; '.join(text for text, _ in problems[:SHOWN_MAX])}{more}")
         times = [time_s for problems in self._problems.values() for _, time_s in problems if time_s is not None]
-        found.time_s = min(times, default=None)
-        return found
+        judgement.time_s = min(times, default=None)
+        return judgement
 
     def _wrong(self, name: str, text: str, operation: Operation | None = None) -> None:
         self._problems[name].append((text, None if operation is None else operation.returned_s))
@@ -164,14 +174,16 @@ class _Judge:
 
     def _judge_logs(self, sends: Mapping[tuple[str, Any], Operation]) -> None:
         for key, log in self._logs.items():
-            places: dict[Any, int] = {}
+            offset_of: dict[Any, int] = {}
             read = self._read[key]
             highest = max((offset for offset, message in log.items() if freeze(message) in read), default=-1)
             for offset in sorted(log):
                 message = freeze(log[offset])
-                if message in places:
-                    self._wrong("duplicate", f"key {key} has {log[offset]} at offsets {places[message]} and {offset}")
-                places[message] = offset
+                if message in offset_of:
+                    self._wrong(
+                        "duplicate", f"key {key} has {log[offset]} at offsets {offset_of[message]} and {offset}"
+                    )
+                offset_of[message] = offset
                 send = sends.get((key, message))
                 if message not in read and send is not None and send.outcome is Outcome.OK:
                     name = "lost-write" if offset < highest else "unseen"
@@ -179,7 +191,9 @@ class _Judge:
 
     def _judge_polls(self, polls: Sequence[Operation], sends: Mapping[tuple[str, Any], Operation]) -> None:
         offsets = {key: sorted(log) for key, log in self._logs.items()}
-        places = {key: {offset: place for place, offset in enumerate(found)} for key, found in offsets.items()}
+        indexes = {
+            key: {offset: index for index, offset in enumerate(log_offsets)} for key, log_offsets in offsets.items()
+        }
         for poll in polls:
             for key, pairs in poll.result.items():
                 if key not in poll.argument:
@@ -188,13 +202,13 @@ class _Judge:
                 before = poll.argument[key] - 1
                 for number, (offset, message) in enumerate(pairs):
                     inside = "int-" if number else ""
-                    told = f"process {poll.process} read offset {offset} of key {key} after {before}"
+                    description = f"process {poll.process} read offset {offset} of key {key} after {before}"
                     if offset <= before:
-                        self._wrong(f"{inside}nonmonotonic-poll", told, poll)
+                        self._wrong(f"{inside}nonmonotonic-poll", description, poll)
                     else:
-                        place = places[key][offset]
-                        if place and offsets[key][place - 1] > before:
-                            self._wrong(f"{inside}poll-skip", f"{told}, without {offsets[key][place - 1]}", poll)
+                        index = indexes[key][offset]
+                        if index and offsets[key][index - 1] > before:
+                            self._wrong(f"{inside}poll-skip", f"{description}, without {offsets[key][index - 1]}", poll)
                     before = offset
                     send = sends.get((key, freeze(message)))
                     if send is None:
@@ -208,6 +222,8 @@ class _Judge:
             if send.kind == "send" and send.outcome is Outcome.OK:
                 before = latest.get((send.process, send.key), -1)
                 if send.result <= before:
-                    told = f"process {send.process} was given offset {send.result} of key {send.key} after {before}"
-                    self._wrong("nonmonotonic-send", told, send)
+                    description = (
+                        f"process {send.process} was given offset {send.result} of key {send.key} after {before}"
+                    )
+                    self._wrong("nonmonotonic-send", description, send)
                 latest[send.process, send.key] = send.result

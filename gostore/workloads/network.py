@@ -1,6 +1,6 @@
-"""The simulated network of a workload: no loss but by faults, and a latency between nodes as the user has chosen it.
+"""The simulated network of a workload: lossless unless a fault is injected, with a chosen latency between nodes.
 
-Clients reach their node at once, as they do in Maelstrom, so that latencies are those of the nodes.
+As in Maelstrom, that latency does not apply between a client and its node, so measured latencies come from the nodes.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
 
 BUFFER_BYTES: Final = 1 << 40
-"""No message is lost because a node is slow."""
+"""The size of each node's receive buffer, in bytes. It is so large that a slow node never loses a message."""
 
 
 @dataclass(slots=True)
 class Uniform(Link):
-    """From 0 to twice the latency."""
+    """A link whose latency is uniformly distributed between 0 and twice the mean."""
 
     def draw_s(self, rng: random.Random) -> float:
         return 2 * self.latency_s * rng.random() + self.delay_s + self.jitter_s * rng.random()
@@ -27,7 +27,7 @@ class Uniform(Link):
 
 @dataclass(slots=True)
 class Exponential(Link):
-    """Mostly short, sometimes many times the latency."""
+    """A link whose latency is exponentially distributed: mostly short, but sometimes many times the mean."""
 
     def draw_s(self, rng: random.Random) -> float:
         return rng.expovariate(1 / self.latency_s) + self.delay_s + self.jitter_s * rng.random()
@@ -37,9 +37,13 @@ DISTRIBUTIONS: Final = {"constant": Link, "uniform": Uniform, "exponential": Exp
 
 
 def network(latency_ms: float, distribution: str) -> NetConfig:
-    """Raises :class:`BadRequest`. With a latency of 0, messages take about half a millisecond, as within a room."""
+    """Return the network settings for a mean latency and its distribution. Raises :class:`BadRequest` if either is
+    invalid.
+
+    With a latency of 0, messages take about half a millisecond, as on a LAN.
+    """
     if distribution not in DISTRIBUTIONS:
-        raise BadRequest(f"latency_dist = {distribution!r}: there are {', '.join(DISTRIBUTIONS)}")
+        raise BadRequest(f"latency_dist = {distribution!r}: choose one of {', '.join(DISTRIBUTIONS)}")
     if isinstance(latency_ms, bool) or not isinstance(latency_ms, int | float) or not 0 <= latency_ms <= 3_600_000:
         raise BadRequest(f"latency_ms = {latency_ms!r}: expected milliseconds, 0 or more")
     link = DISTRIBUTIONS[distribution](latency_ms / 1000, 0.0) if latency_ms else Link()

@@ -1,7 +1,8 @@
-"""``lin-kv``: a store whose keys are linearizable registers.
+"""The ``lin-kv`` workload: a key-value store in which each key must be a linearizable register.
 
-Groups of clients, two for each node, share a key, so that every key is used through all nodes at once. Half of a group
-only reads. A key is replaced after a number of processes, as unknown outcomes make the check slow.
+Clients form groups with two clients per node. Each group shares one key, so every key is accessed through all nodes
+concurrently. Half of each group only reads. A key is retired after a number of processes have used it, because unknown
+outcomes make the check slow.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ VALUES: Final = 5
 
 
 class Registers(Workload):
-    """Values are 0 to 4; two thirds of what changes a key is a ``cas``."""
+    """The ``lin-kv`` workload: reads, writes and compare-and-set of the values 0 to 4.
+
+    Two thirds of updates are ``cas``.
+    """
 
     name = "lin-kv"
     title = "a store that is linearizable"
@@ -37,7 +41,7 @@ class Registers(Workload):
                 f"concurrency = {options['clients']}: lin-kv needs a multiple of {self._group}, two for each node"
             )
         self._keys: dict[int, tuple[int, dict[int, None]]] = {}
-        """Group -> its key, and the processes that have used it."""
+        """Maps each group of clients to its current key and the processes that have used that key."""
         self._next_key = 0
 
     def next(self, worker: int, process: int) -> Request:
@@ -62,9 +66,9 @@ class Registers(Workload):
 
     def judge(self, history: History) -> Judgement:
         answer = check(history, initial=None)
-        found = Judgement(figures={"keys": self._next_key}, time_s=answer.time_s)
+        judgement = Judgement(figures={"keys": self._next_key}, time_s=answer.time_s)
         if answer.verdict == "unknown":
-            found.unknown.append(answer.sentence)
+            judgement.unknown.append(answer.sentence)
         elif not answer:
-            found.problems.append(f"not linearizable: {answer.sentence}")
-        return found
+            judgement.problems.append(f"not linearizable: {answer.sentence}")
+        return judgement

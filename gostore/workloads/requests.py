@@ -1,4 +1,4 @@
-"""What a workload asks of a node, and the reply that it expects: exactly these fields, each of its type."""
+"""A workload's requests, and the schema of their replies: exactly the expected fields, each with the right type."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Any, Final
 from gostore.protocol.values import short
 
 SHOWN: Final = 300
-"""Characters of a reply in an error."""
+"""The maximum number of characters of a reply that an error message quotes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """The type of a field: what it is called, and whether a value has it."""
+    """The expected type of a field in a reply: its ``name`` for error messages, and the predicate ``holds``."""
 
     name: str
     holds: Callable[[Any], bool]
@@ -23,19 +23,19 @@ class Kind:
 ANY: Final = Kind("any value", lambda value: True)
 INTEGER: Final = Kind("an integer", lambda value: type(value) is int)
 ARRAY: Final = Kind("an array", lambda value: value is None or isinstance(value, list))
-"""An empty one may be null, as Go writes it."""
+"""The type of a JSON array. It also accepts null, which is how Go may encode an empty array."""
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One operation of a client.
+    """One client request, with the schema of its reply and the way it is recorded in the history.
 
-    ``kind``, ``key`` and ``argument`` are those of the history. ``kind`` is also the type of the message, which has
-    these ``fields``. ``reply``: the fields of the answer, whose type is ``KIND_ok``. ``result``: of the answer's body,
-    for the history.
+    ``kind``, ``key`` and ``argument`` are recorded in the history. ``kind`` is also the message's type, and ``fields``
+    are its other fields. ``reply`` lists the fields of the reply, whose type is ``KIND_ok``. ``result`` extracts the
+    value for the history from the reply's body.
 
-    ``idempotent``: it changes nothing, so a lost answer means that it did not happen. ``definite``: errors that say
-    that it did not happen are believed.
+    ``idempotent`` means that the request changes nothing, so it can be recorded as failed if the reply is lost.
+    ``definite`` means that an error which claims that the request had no effect is trusted.
     """
 
     kind: str
@@ -47,18 +47,18 @@ class Request:
     idempotent: bool = False
     definite: bool = True
     last: bool = False
-    """When it has succeeded, its client is done."""
+    """Whether this is a final read after whose success the client stops."""
 
     def wrong(self, body: Any) -> str:
-        """What is wrong with the body of a reply; empty if it is right."""
-        told = f"it answered {self.kind} with {short(body, SHOWN)}"
+        """Return a description of how a reply's body violates the schema, or an empty string if it is valid."""
+        prefix = f"it answered {self.kind} with {short(body, SHOWN)}"
         if not isinstance(body, dict) or body.get("type") != f"{self.kind}_ok":
-            return f"{told}: expected the type {self.kind}_ok"
+            return f"{prefix}: expected the type {self.kind}_ok"
         for name, kind in self.reply.items():
             if name not in body:
-                return f"{told}: the field {name} is missing"
+                return f"{prefix}: the field {name} is missing"
             if not kind.holds(body[name]):
-                return f"{told}: {name} must be {kind.name}"
+                return f"{prefix}: {name} must be {kind.name}"
         if more := [name for name in body if name != "type" and name not in self.reply]:
-            return f"{told}: the field {more[0]} does not belong there"
+            return f"{prefix}: the field {more[0]} does not belong there"
         return ""

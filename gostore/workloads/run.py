@@ -1,7 +1,7 @@
-"""Runs a workload against a cluster of programs, under faults, and judges it.
+"""Run a workload against a simulated cluster of programs, inject faults, and check the resulting history.
 
-Worker *i* always talks to node *i* modulo the number of nodes, one request at a time. After a request with an unknown
-outcome it goes on as another process, because the first one may still be waiting for its answer.
+Worker *i* always talks to node *i* modulo the number of nodes, with one request in flight. After a request with an
+unknown outcome, the worker continues as a new logical process, because the old request may still take effect.
 """
 
 from __future__ import annotations
@@ -33,22 +33,23 @@ from gostore.workloads.workload import Judgement, Workload
 TIMEOUT_S: Final = 5.0
 SETUP_TIMEOUT_S: Final = 10.0
 SETTLE_S: Final = 10.0
-"""From the heal to the last reads."""
+"""The time, in seconds, between healing the faults and starting the final reads."""
 LAST_READS_S: Final = 10.0
 LAST_PAUSE_S: Final = 0.1
 SHOWN_MAX: Final = 10
-"""Problems in a text."""
+"""The maximum number of problems that a printed result lists."""
 UNWATCHED: Final = (
-    f"This system does not show when the program rests: it counted as done after {SILENCE_MS} ms without a line. The "
-    "run took longer, and may not repeat"
+    f"This system does not show when the program is idle, so it counted as idle after {SILENCE_MS} ms without output. "
+    "The run took longer, and may not be reproducible"
 )
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Result:
-    """True if the nodes kept all promises. ``verdict``: ``valid``, ``invalid`` or ``unknown``.
+    """The result of a workload run. It is true if ``verdict`` is ``valid`` rather than ``invalid`` or ``unknown``.
 
-    ``problems``: each a sentence; ``figures``: numbers for reports; ``cluster``: the run, with its events.
+    ``problems`` describes each violation, ``figures`` holds statistics for reports, and ``cluster`` is the simulated
+    cluster with its events.
     """
 
     verdict: str
@@ -71,14 +72,14 @@ class Result:
     __repr__ = __str__
 
     def space_time(self, **options: Any) -> Any:
-        """The space-time diagram of the run, or of what led to the first broken promise."""
+        """Return the space-time diagram of the run, up to the first violation if there was one."""
         options.setdefault("nodes", [*self.cluster.nodes, *self._services()])
         if self.time_s is not None:
             options.setdefault("until_s", self.time_s)
         return self.cluster.space_time(**options)
 
     def _services(self) -> list[str]:
-        """Those that a node has used."""
+        """Return the names of the built-in services that the nodes have used."""
         return list(
             dict.fromkeys(event.node for event in self.cluster.events.of_kind("recv") if event.node in SERVICES)
         )
@@ -86,6 +87,11 @@ class Result:
 
 @dataclass(slots=True)
 class Asker:
+    """One client of a workload, which sends one request at a time to ``node``.
+
+    ``process`` identifies it in the history, and ``client`` in messages. Both may change after an unknown outcome.
+    """
+
     number: int
     node: str
     process: int
@@ -95,7 +101,7 @@ class Asker:
 
 @dataclass(slots=True)
 class WorkloadPlan:
-    """How a run is done; see :func:`workload`."""
+    """The validated settings of a workload run; see :func:`workload` for their meaning."""
 
     seconds: float
     rate: float
@@ -128,35 +134,35 @@ def workload(
     twice: bool = False,
     logs: Any = None,
 ) -> Result:
-    """Run a workload against programs in a simulated cluster, and judge what their clients saw.
+    """Run a workload against programs in a simulated cluster, and check the history that their clients observed.
 
         gs.workload("broadcast", ["./node.py"], faults=["partition"])
 
-    Nodes are called n0, n1, ...
+    The nodes are named n0, n1, ...
 
-    ``command``: the program with its arguments, or a ``gs.program(...)``. ``rate``: requests a second, of all
-    ``concurrency`` clients together. ``faults``: partition, kill, pause, power_cut, loss, delay, duplicate, members;
-    each comes and goes after pauses of up to twice ``interval_s``. ``logs``: a directory for the
-    nodes' stderr. See ``docs/languages.md``.
+    ``command`` is the program with its arguments, or a ``gs.program(...)``. ``rate`` is the total number of requests
+    per second from all ``concurrency`` clients. ``faults`` may include partition, kill, pause, power_cut, loss, delay,
+    duplicate and members; each fault starts and ends after random pauses of up to twice ``interval_s``. ``logs`` is a
+    directory for the nodes' stderr. See ``docs/languages.md``.
 
-    ``availability``: the least share of requests that must succeed. ``twice``: run it again with the same seed, and
-    compare; the figure ``repeats`` says whether both runs were the same.
+    ``availability`` is the minimum fraction of requests that must succeed. ``twice`` repeats the run with the same
+    seed; ``figures["repeats"]`` then says whether both runs were identical.
 
-    Raises :class:`BadRequest` and :class:`~gostore.core.errors.ConfigError` for wrong arguments.
+    Raises :class:`BadRequest` or :class:`~gostore.core.errors.ConfigError` for invalid arguments.
     """
     kind = workload_named(name)
     if topology not in TOPOLOGIES:
-        raise BadRequest(f"topology = {topology!r}: there are {', '.join(TOPOLOGIES)}")
+        raise BadRequest(f"topology = {topology!r}: choose one of {', '.join(TOPOLOGIES)}")
     for what, value in (("seconds", seconds), ("interval_s", interval_s)):
         if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
             raise BadRequest(f"{what} = {value!r}: expected a number above 0")
     if isinstance(rate, bool) or not isinstance(rate, int | float) or rate < 0:
-        raise BadRequest(f"rate = {rate!r}: expected requests a second, 0 or more")
+        raise BadRequest(f"rate = {rate!r}: expected requests per second, 0 or more")
     workers = kind.clients * nodes if concurrency is None else concurrency
     if type(workers) is not int or workers < 1:
         raise BadRequest(f"concurrency = {concurrency!r}: expected a number of clients, 1 or more")
-    found = command if isinstance(command, Program) else program(command, services=SERVICES, logs=logs)
-    found = replace(found, first=0)  # as solutions of the challenges expect
+    node_program = command if isinstance(command, Program) else program(command, services=SERVICES, logs=logs)
+    node_program = replace(node_program, first=0)  # solutions written for Maelstrom expect n0
     timeout_s = max(1.0, latency_ms / 100) if name == "lin-kv" else TIMEOUT_S
     plan = WorkloadPlan(
         float(seconds), float(rate), workers, check_alternating_kinds([faults] if isinstance(faults, str) else faults),
@@ -167,7 +173,7 @@ def workload(
     net = network(latency_ms, latency_dist)
 
     def once() -> Result:
-        return _perform(simulate(nodes, protocol=found, seed=seed, name=name, net=net), kind, plan)
+        return _perform(simulate(nodes, protocol=node_program, seed=seed, name=name, net=net), kind, plan)
 
     result = once()
     if twice:
@@ -177,11 +183,11 @@ def workload(
 
 
 def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
-    for node in cluster.nodes:  # a client is beside its node
+    for node in cluster.nodes:  # the chosen latency does not apply to clients
         for pair in (("client", node), (node, "client")):
             cluster.sim.net.links.put(*pair, Link())
     run = WorkloadRun(cluster, kind, plan)
-    broken, figures = "", {}
+    broken, totals = "", {}
     try:
         cluster.start_sync()
         cluster.run(run.main())
@@ -189,13 +195,13 @@ def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
         broken = str(error)
     finally:
         if cluster.drivers():  # it has started
-            figures = cluster.totals_sync()
+            totals = cluster.totals_sync()
         cluster.stop_sync()
-    return run.result(broken, figures)
+    return run.result(broken, totals)
 
 
 class WorkloadRun:
-    """The clients of one run, and what they saw."""
+    """Drives the clients and faults of one workload run, and records its history."""
 
     def __init__(self, cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> None:
         self._cluster = cluster
@@ -216,7 +222,7 @@ class WorkloadRun:
         self._lives: dict[str, int] = {}
 
     async def main(self) -> None:
-        """The whole run."""
+        """Set up the nodes, generate the load while injecting faults, and then perform the final reads."""
         await self._set_up()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._faults.run(self._plan.seconds))
@@ -228,13 +234,13 @@ class WorkloadRun:
                     group.create_task(self._read_last(worker))
 
     async def _set_up(self) -> None:
-        """Tell every node what it has to know, also one that has been started again."""
+        """Send the workload's setup request to each running node that has not had it in its current incarnation."""
         for node in self._cluster.nodes:
-            life = self._cluster.sim.node(node).incarnation
+            incarnation = self._cluster.sim.node(node).incarnation
             request = self._workload.setup(node)
-            if request is None or self._lives.get(node) == life or not self._cluster.life_of(node).answers:
+            if request is None or self._lives.get(node) == incarnation or not self._cluster.life_of(node).answers:
                 continue
-            self._lives[node] = life
+            self._lives[node] = incarnation
             try:
                 body = await self._cluster.ask(node, request.kind, dict(request.fields), timeout_s=SETUP_TIMEOUT_S)
                 self._judge_reply(node, request.wrong(body))
@@ -303,7 +309,10 @@ class WorkloadRun:
     # the verdict
 
     def result(self, broken: str, totals: Mapping[str, Any]) -> Result:
-        """``broken``: why the run ended early; ``totals``: figures of all nodes."""
+        """Check the history and return the result.
+
+        ``broken`` says why the run ended early, if it did. ``totals`` holds the counters summed over all nodes.
+        """
         cluster = self._cluster
         problems = [(failure.time_s, str(failure)) for failure in cluster.failures]
         if broken and not problems:
@@ -339,7 +348,7 @@ class WorkloadRun:
             "messages_per_operation": round(sent / operations, 2) if operations else 0.0,
             **judged.figures,
             "watched": all(kept.watched for kept in programs),
-            # A program that goes on by itself follows the clock of the machine.
+            # A program that acts without input runs on the machine's clock, so its runs are not reproducible.
             "repeats": all(kept.watched and not kept.goes_on for kept in programs),
             "trace_sha256": cluster.sim.trace.sha256,
         }

@@ -1,8 +1,8 @@
-"""``broadcast`` and ``g-set``: every value that was added is read everywhere in the end.
+"""The ``broadcast`` and ``g-set`` workloads: every added value must eventually be read on every node.
 
-A value is *known* from its acknowledgement, or from the first read that shows it. It is *lost* if the latest read
-without it began after that, and after every read that has it. Stale reads are allowed; they are measured as the time
-from the moment at which a value is known until every later read has it.
+A value is *known* once it is acknowledged or a read returns it. It is *lost* if the latest read that lacks it began
+after it was known, and after every read that returned it. Stale reads are allowed. Staleness is measured as the time
+from when a value is known until every later read returns it.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ SHOWN_MAX: Final = 10
 
 
 class Sets(Workload):
-    """Half of the requests add the next number; the others read all."""
+    """The base class of the set workloads: half of the requests add the next number, and the others read the set."""
 
     final = True
     add: str
@@ -55,6 +55,8 @@ class Sets(Workload):
 
 
 class Broadcast(Sets):
+    """The ``broadcast`` workload: every message must reach all nodes. Each node first receives a suggested topology."""
+
     name = "broadcast"
     title = "spread every message to all nodes"
     add, value, values = "broadcast", "message", "messages"
@@ -65,24 +67,29 @@ class Broadcast(Sets):
 
 
 class GrowOnlySet(Sets):
+    """The ``g-set`` workload: a grow-only set whose elements must eventually be visible on all nodes."""
+
     name = "g-set"
     title = "a set that only grows"
     add, value, values = "add", "element", "value"
 
 
 def judge_set(history: History, add: str) -> Judgement:
-    """Whether values that were added with operations of the kind ``add`` are lost, and how long reads miss them."""
+    """Check a set history for lost and never-added values, and measure staleness.
+
+    ``add`` is the kind of the additions.
+    """
     added = {freeze(operation.argument): operation for operation in history if operation.kind == add}
     known = {value: _moment(operation) for value, operation in added.items() if operation.known}
     reads = [operation for operation in history if operation.kind == "read" and operation.outcome is Outcome.OK]
     reads.sort(key=lambda operation: operation.returned or 0)
     strange: dict[Any, Operation] = {}
-    seen: list[tuple[Operation, frozenset[Any]]] = []
+    read_values: list[tuple[Operation, frozenset[Any]]] = []
     repeated = 0
     for read in reads:
         values = frozenset(map(freeze, read.result))
         repeated += len(values) < len(read.result)
-        seen.append((read, values))
+        read_values.append((read, values))
         for value in values - known.keys():
             known[value] = _moment(read)
             if value not in added:
@@ -90,7 +97,9 @@ def judge_set(history: History, add: str) -> Judgement:
     present: dict[Any, Operation] = {}
     absent: dict[Any, Operation] = {}
     unseen, unmissed = set(known), set(known)
-    for read, values in sorted(seen, key=lambda one: -one[0].invoked):  # the latest read with and without each value
+    for read, values in sorted(
+        read_values, key=lambda one: -one[0].invoked
+    ):  # the latest read with and without each value
         with_it, without_it = unseen & values, unmissed - values
         present |= dict.fromkeys(with_it, read)
         absent |= dict.fromkeys(without_it, read)
@@ -103,29 +112,29 @@ def judge_set(history: History, add: str) -> Judgement:
             stable.append(max(0.0, (without.invoked_s or 0.0) - time_s) if without is not None else 0.0)
         elif without is not None and without.invoked > position:
             lost.append((value, without))
-    found = Judgement()
+    judgement = Judgement()
     if lost:
         gone, first = [value for value, _ in lost], min((read for _, read in lost), key=lambda read: read.invoked)
         shown = ", ".join(str(value) for value in gone[:SHOWN_MAX]) + (", ..." if len(gone) > SHOWN_MAX else "")
-        found.problems.append(
+        judgement.problems.append(
             f"{len(gone)} of {len(known)} values are lost: {shown}; process {first.process} reads without them"
         )
-        found.time_s = first.returned_s
+        judgement.time_s = first.returned_s
     for value, read in list(strange.items())[:SHOWN_MAX]:
-        found.problems.append(f"process {read.process} read {value!r}, which no client has added")
-    if not stable and not found.problems:
-        found.unknown.append("no value was read by every client in the end; let it run longer")
+        judgement.problems.append(f"process {read.process} read {value!r}, which no client has added")
+    if not stable and not judgement.problems:
+        judgement.unknown.append("no value was read by every client in the end; let it run longer")
     stable.sort()
     latencies = {
         f"{q:g}": round(1000 * stable[min(len(stable) - 1, math.floor(q * len(stable)))]) for q in QUANTILES if stable
     }
-    found.figures = {
+    judgement.figures = {
         "lost": len(lost),
         "stable": len(stable),
         "stable_latencies_ms": latencies,
         "reads_with_repeats": repeated,
     }
-    return found
+    return judgement
 
 
 def _moment(operation: Operation) -> tuple[int, float]:

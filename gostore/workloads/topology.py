@@ -1,4 +1,4 @@
-"""The neighbours of each node that the ``topology`` message of a broadcast suggests."""
+"""The topologies that the ``broadcast`` workload suggests to the nodes, as lists of each node's neighbours."""
 
 from __future__ import annotations
 
@@ -11,33 +11,33 @@ Neighbours = dict[str, list[str]]
 
 
 def line(nodes: Sequence[str]) -> Neighbours:
-    """A line of nodes."""
+    """Return the neighbours of each node when the nodes form a line."""
     return _linked(nodes, [(at, at + 1) for at in range(len(nodes) - 1)])
 
 
 def grid(nodes: Sequence[str]) -> Neighbours:
-    """Rows and columns, about as many of each."""
+    """Return the neighbours of each node in a roughly square grid."""
     width = math.ceil(math.sqrt(len(nodes)))
     right = [(at, at + 1) for at in range(len(nodes) - 1) if (at + 1) % width]
     return _linked(nodes, right + [(at, at + width) for at in range(len(nodes) - width)])
 
 
 def tree(children: int, nodes: Sequence[str]) -> Neighbours:
-    """A tree in which every node has so many children."""
+    """Return the neighbours of each node in a tree with up to ``children`` children per node."""
     return _linked(nodes, [((at - 1) // children, at) for at in range(1, len(nodes))])
 
 
 def total(nodes: Sequence[str]) -> Neighbours:
-    """Every node is a neighbour of every other node."""
+    """Return the neighbours of each node in a complete graph, where all nodes are connected."""
     return {node: [other for other in nodes if other != node] for node in nodes}
 
 
 def _linked(nodes: Sequence[str], links: Sequence[tuple[int, int]]) -> Neighbours:
-    found: Neighbours = {node: [] for node in nodes}
+    neighbours: Neighbours = {node: [] for node in nodes}
     for a, b in links:
-        found[nodes[a]].append(nodes[b])
-        found[nodes[b]].append(nodes[a])
-    return found
+        neighbours[nodes[a]].append(nodes[b])
+        neighbours[nodes[b]].append(nodes[a])
+    return neighbours
 
 
 TOPOLOGIES: Final[dict[str, Callable[[Sequence[str]], Neighbours]]] = {

@@ -1,6 +1,6 @@
-"""``txn-list-append`` and ``txn-rw-register``: transactions over several keys, judged by the cycles of their order.
+"""The ``txn-list-append`` and ``txn-rw-register`` workloads: multi-key transactions, checked for dependency cycles.
 
-Which anomalies are allowed depends on the consistency model that the nodes promise.
+The consistency model that the nodes claim determines which anomalies are allowed.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ MODELS: Final = (
 )  # fmt: skip
 
 ALWAYS: Final = ("duplicate version", "duplicate elements", "incompatible order", "garbage read", "G0")
-"""Anomalies that no model allows."""
+"""The anomalies that every consistency model forbids."""
 COMMITTED: Final = (*ALWAYS, "G1a", "G1b", "G1c")
 
 SEARCHED_MAX: Final = 2_000
-"""Transactions over registers for which any serial order is sought. Of more, only what the reads show counts."""
+"""The most register transactions for which a serial order is searched. Longer runs use only what their reads imply."""
 
 
 def forbids(model: str, anomaly: Anomaly) -> bool:
-    """Whether nodes that promise this model must not show the anomaly."""
+    """Return whether the consistency model ``model`` forbids the anomaly."""
     if model == "strict-serializable":
         return True
     name = anomaly.name
@@ -52,7 +52,7 @@ def forbids(model: str, anomaly: Anomaly) -> bool:
 
 
 class Appends(Workload):
-    """Each transaction reads lists and appends to them; every value is appended once."""
+    """The ``txn-list-append`` workload: transactions read lists and append values that are unique per key."""
 
     name = "txn-list-append"
     title = "transactions that append to lists"
@@ -63,9 +63,9 @@ class Appends(Workload):
         super().__init__(nodes, rng, options)
         self._model = options["consistency_model"]
         if self._model not in MODELS:
-            raise BadRequest(f"consistency_model = {self._model!r}: there are {', '.join(MODELS)}")
+            raise BadRequest(f"consistency_model = {self._model!r}: choose one of {', '.join(MODELS)}")
         self._keys = list(range(options["key_count"]))
-        self._weights = [2**place for place in range(len(self._keys))]
+        self._weights = [2**index for index in range(len(self._keys))]
         self._written: dict[int, int] = {}
 
     def next(self, worker: int, process: int) -> Request:
@@ -74,19 +74,19 @@ class Appends(Workload):
         return Request("txn", {"txn": steps}, {"txn": answer}, lambda body: body["txn"], argument=steps)
 
     def _step(self) -> list[Any]:
-        place = self.rng.choices(range(len(self._keys)), self._weights)[0]
-        key = self._keys[place]
+        index = self.rng.choices(range(len(self._keys)), self._weights)[0]
+        key = self._keys[index]
         if self.rng.random() < 0.5:
             return ["r", key, None]
         self._written[key] = value = self._written.get(key, 0) + 1
         if value >= self.options["max_writes_per_key"]:
-            self._keys[place] = max(self._keys) + 1
+            self._keys[index] = max(self._keys) + 1
         return [self.write, key, value]
 
     def _answers(self, steps: list[list[Any]], value: Any) -> bool:
         if not isinstance(value, list) or len(value) != len(steps):
             return False
-        return all(self._answer(step, given) for step, given in zip(steps, value, strict=True))
+        return all(self._answer(step, reply) for step, reply in zip(steps, value, strict=True))
 
     def _answer(self, step: list[Any], given: Any) -> bool:
         if not isinstance(given, list) or len(given) != 3 or given[:2] != step[:2]:
@@ -97,49 +97,54 @@ class Appends(Workload):
 
     def judge(self, history: History) -> Judgement:
         checked = transactions_history(_lines(history), "history", Reading())
-        found = Judgement(history=checked)
-        anomalies = self._anomalies(checked, found)
+        judgement = Judgement(history=checked)
+        anomalies = self._anomalies(checked, judgement)
         broken = [anomaly for anomaly in anomalies if forbids(self._model, anomaly)]
-        found.figures = {"consistency_model": self._model, "anomalies": list(dict.fromkeys(one.name for one in broken))}
+        judgement.figures = {
+            "consistency_model": self._model,
+            "anomalies": list(dict.fromkeys(one.name for one in broken)),
+        }
         for anomaly in broken:
             text = "; ".join(anomaly.text.splitlines())
-            found.problems.append(f"{anomaly.name}, so this is not {anomaly.breaks}: {text}")
+            judgement.problems.append(f"{anomaly.name}, so this is not {anomaly.breaks}: {text}")
         if broken and broken[0].transactions:
             last = [history.operations[int(name[1:])].returned_s for name in broken[0].transactions]
-            found.time_s = max((time_s for time_s in last if time_s is not None), default=None)
-        return found
+            judgement.time_s = max((time_s for time_s in last if time_s is not None), default=None)
+        return judgement
 
-    def _anomalies(self, history: History, found: Judgement) -> Sequence[Anomaly]:
+    def _anomalies(self, history: History, judgement: Judgement) -> Sequence[Anomaly]:
         result = check_serializable(history, strict=self._model == "strict-serializable")
-        found.unknown += result.doubts
+        judgement.unknown += result.doubts
         return result.anomalies
 
 
 class Writes(Appends):
-    """Each transaction reads and writes registers."""
+    """The ``txn-rw-register`` workload: transactions read and write registers."""
 
     name = "txn-rw-register"
     title = "transactions that write registers"
     write = "w"
 
-    def _anomalies(self, history: History, found: Judgement) -> Sequence[Anomaly]:
+    def _anomalies(self, history: History, judgement: Judgement) -> Sequence[Anomaly]:
         strict = self._model == "strict-serializable"
         if history.model != REGISTERS:  # nothing was written
             return ()
         if self._model in ("serializable", "strict-serializable") and len(history) <= SEARCHED_MAX:
             result = check_registers(history, strict=strict)
-            found.unknown += result.doubts
+            judgement.unknown += result.doubts
             return result.anomalies
         txns = [txn_of(operation) for operation in history]
-        # Some programs answer 0 for a register that was never written; the values that are written begin with 1.
+        # Some programs return 0 for a register that was never written. Written values start at 1, so 0 is unambiguous.
         first = 0 if any(value == 0 for txn in txns for value in txn.reads.values()) else None
         order = known_order(sources(txns, first), strict=strict)
         anomalies = [Anomaly(name, (), text) for name, text in order.anomalies] + cycles(order)
-        return anomalies + ([one for one in cycles(order, ("rt",)) if one.name.endswith("-realtime")] if strict else [])
+        return anomalies + (
+            [cycle for cycle in cycles(order, ("rt",)) if cycle.name.endswith("-realtime")] if strict else []
+        )
 
 
 def _lines(history: History) -> list[HistoryLine]:
-    """The history as another tool would have recorded it."""
+    """Convert the history to invocation and completion entries, as an external tool such as Jepsen records them."""
     return [
         HistoryLine(number, o.process, "invoke", "txn", o.argument, None, o.invoked_s)
         if begins

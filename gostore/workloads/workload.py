@@ -1,4 +1,4 @@
-"""What all workloads have in common: a source of requests, and a judge of their answers."""
+"""The base class of all workloads, which combines a request generator with a checker for the history."""
 
 from __future__ import annotations
 
@@ -13,31 +13,38 @@ from gostore.workloads.requests import Request
 
 @dataclass(slots=True)
 class Judgement:
-    """``problems``: broken promises, each a sentence; ``unknown``: why nothing can be said."""
+    """The findings of a workload's checker.
+
+    ``problems`` describes each violation, ``unknown`` gives the reasons why the check was inconclusive, and ``figures``
+    holds statistics.
+    """
 
     problems: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
     figures: dict[str, Any] = field(default_factory=dict)
     time_s: float | None = None
-    """Of the first broken promise, if one moment shows it."""
+    """The time of the first violation, in seconds, if it can be attributed to one moment."""
     history: History | None = None
-    """The history in the form in which it was checked, if that is another one."""
+    """The converted history that was checked, if it differs from the recorded one."""
 
 
 class Workload:
-    """One kind of requests. ``nodes``: their names; ``options``: those of the run that this workload reads."""
+    """The base class of a workload, which generates client requests and checks the resulting history.
+
+    ``nodes`` holds the names of the nodes, and ``options`` the workload-specific options of the run.
+    """
 
     name: ClassVar[str]
     title: ClassVar[str]
-    """What the nodes have to do, in a few words."""
+    """A short description of what the nodes must do."""
     model: ClassVar[str] = "requests"
-    """Of the history."""
+    """The name of the model under which the history is recorded, such as ``"register"``."""
     final: ClassVar[bool] = False
-    """Whether all clients read once more, after the network is healed and the nodes have had time."""
+    """Whether all clients perform a final read after the faults are healed and the nodes have had time to converge."""
     new_client: ClassVar[bool] = True
-    """Whether a client whose request had an unknown outcome goes on under a new name."""
+    """Whether a client continues under a new name after a request with an unknown outcome."""
     clients: ClassVar[int] = 1
-    """Clients for each node, if nothing else is asked for."""
+    """The default number of clients per node."""
 
     def __init__(self, nodes: Sequence[str], rng: random.Random, options: Mapping[str, Any]) -> None:
         self.nodes = list(nodes)
@@ -45,19 +52,20 @@ class Workload:
         self.options = options
 
     def setup(self, node: str) -> Request | None:
-        """The first request to a node after each of its starts."""
+        """Return the request that a node must receive first after each start, or None if there is none."""
         return None
 
     def next(self, worker: int, process: int) -> Request | None:
-        """The next operation of a worker, as this process; None: it has nothing to do now."""
+        """Return the next request of ``worker``, which acts as ``process``, or None if it has nothing to do now."""
         raise NotImplementedError
 
     def last(self, worker: int, process: int) -> Request | None:
-        """A read at the end; None: this worker has read everything."""
+        """Return the next final read of ``worker``, or None once it has read everything."""
         return None
 
     def done(self, request: Request, worker: int, result: Any) -> None:
-        """A request was answered."""
+        """Update the workload's state after a request has succeeded with ``result``."""
 
     def judge(self, history: History) -> Judgement:
+        """Check the history of a run, and return the violations and statistics."""
         raise NotImplementedError
