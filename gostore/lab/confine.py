@@ -159,7 +159,7 @@ def _limits() -> list[str]:
     return missing
 
 
-HIDDEN: Final = str(Path(__file__).parents[1] / "_materials")
+HIDDEN: Final = str(PACKAGE_ROOT / "_materials")
 """The directory of the bundled lab solutions. It is among the installed packages, so the sandbox must exclude it."""
 
 

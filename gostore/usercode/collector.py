@@ -91,8 +91,13 @@ def source_of_value(value: Any, name: str) -> tuple[str, Iterable[str]]:
         expression = collector.expression(value, user, name)
     except Stays:
         raise PolicyError(_unserializable(name, value)) from None
-    maker = f"__import__({made_again.__module__!r}, fromlist=['']).{made_again.__name__}"
-    return f"{maker}({collector.text()!r}, {expression!r}, __builtins__)", collector.modules
+    return f"{reference_to(made_again)}({collector.text()!r}, {expression!r}, __builtins__)", collector.modules
+
+
+def reference_to(function: Callable[..., Any]) -> str:
+    """Return an expression that imports a function of GoStore, and that also works on nodes of the last release."""
+    module, name = released_name(function.__module__, function.__name__)
+    return f"__import__({module!r}, fromlist=['']).{name}"
 
 
 class Collector:

@@ -31,7 +31,7 @@ INSTALLED: Final = tuple(
     str(Path(str(folder)).resolve())
     for folder in (
         *{sysconfig.get_paths()[name] for name in ("stdlib", "platstdlib", "purelib", "platlib")},
-        Path(__file__).parents[1],
+        PACKAGE_ROOT,
         Path(functools.__file__).parent,  # in Pyodide, the standard library is in an archive
     )
 )
@@ -131,7 +131,7 @@ class _Reader:
             self._constant(value, depth)
 
     def _function(self, function: types.FunctionType, depth: int) -> None:
-        self._update("function", self._name_of(function.__module__), function.__qualname__)
+        self._update("function", *self._name_of(function))
         if _is_installed(function.__module__):
             return
         self._code(function.__code__)
@@ -149,7 +149,7 @@ class _Reader:
             self.add(dict(function.registry), depth + 1)
 
     def _class(self, cls: type, depth: int) -> None:
-        self._update("class", self._name_of(cls.__module__), cls.__qualname__)
+        self._update("class", *self._name_of(cls))
         if _is_installed(cls.__module__):
             return
         for base in cls.__bases__:
@@ -168,7 +168,7 @@ class _Reader:
         return name not in ("__dict__", "__weakref__", "__module__", "__firstlineno__", "__static_attributes__")
 
     def _module(self, module: types.ModuleType, depth: int) -> None:
-        self._update("module", module.__name__)
+        self._update("module", released_name(module.__name__)[0])
         file = getattr(module, "__file__", None)
         if file and not _is_installed(module.__name__):
             try:
@@ -187,7 +187,7 @@ class _Reader:
 
     def _constant(self, value: object, depth: int) -> None:
         kind = type(value)
-        self._update(kind.__name__)
+        self._update(released_name(kind.__module__, kind.__name__)[1])
         if self._whole and isinstance(value, list | tuple | dict | set | frozenset) and _is_own(kind):
             self.add(kind, depth + 1)
         if kind in (bool, int, float, complex, str, bytes, type(None), type(Ellipsis)):

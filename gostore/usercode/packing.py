@@ -84,7 +84,7 @@ def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str,
             literal = written(value)
             changed = type(value) in (list, dict, set) and path not in named
             lines.append(
-                f"{target} = {loader}.{refilled.__name__}({target}, {literal})" if changed else f"{target} = {literal}"
+                f"{target} = {reference_to(refilled)}({target}, {literal})" if changed else f"{target} = {literal}"
             )
         elif path in named or isinstance(value, type | types.FunctionType):
             try:

@@ -186,4 +186,4 @@ def test_a_program_that_may_not_be_watched_is_tested_all_the_same(monkeypatch: p
     assert result, result
     assert not result.figures["watched"]
     assert not result.figures["repeats"]
-    assert "does not show when the program rests" in str(result)
+    assert "does not show when the program is idle" in str(result)

@@ -112,7 +112,7 @@ def test_long_work_inside_of_c_is_interrupted(monkeypatch: pytest.MonkeyPatch) -
             return 10**10 ** request.args[0] % 7
 
     with gs.simulate(1, protocol=Powers, seed=1) as cluster:
-        with pytest.raises(Unavailable, match=r"processor time: does it end\?\n +line \d+: return 10"):
+        with pytest.raises(Unavailable, match=r"CPU time: does it end\?\n +line \d+: return 10"):
             cluster.ask_sync("n1", "power", 9)
         cluster.faults.restart_sync("n1")
         assert cluster.ask_sync("n1", "power", 1) == 4
