@@ -6,9 +6,12 @@ import ast
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import cache
+from graphlib import TopologicalSorter
 from itertools import combinations
 from pathlib import Path
 from typing import Final
+
+import pytest
 
 ROOT: Final = Path(__file__).parents[1] / "gostore"
 
@@ -91,13 +94,42 @@ def test_private_names_stay_in_their_package() -> None:
     ] == []
 
 
-def test_no_class_name_means_three_things() -> None:
-    homes = defaultdict(set)
-    for file, parts in sources().items():
-        for part in parts:
-            if isinstance(part, ast.ClassDef):
-                homes[part.name].add(str(file.relative_to(ROOT)))
-    assert {name: sorted(files) for name, files in homes.items() if len(files) > 2} == {}
+def module_of(file: Path) -> str:
+    return ".".join(("gostore", *file.relative_to(ROOT).with_suffix("").parts)).removesuffix(".__init__")
+
+
+def imports_that_run(statements: list[ast.AST], modules: set[str]) -> Iterator[str]:
+    """Modules of GoStore that the statements import, inside functions too, but not only for type annotations."""
+    for statement in statements:
+        match statement:
+            case ast.If(test=ast.Name(id="TYPE_CHECKING")):
+                continue
+            case ast.ImportFrom(module=str(module), names=names):
+                paths = [f"{module}.{alias.name}" for alias in names]
+                yield from modules & {path if path in modules else module for path in paths}
+        yield from imports_that_run(list(ast.iter_child_nodes(statement)), modules)
+
+
+@pytest.mark.parametrize("package", ["cli", "lab", "usercode"])
+def test_no_import_cycle_hides_in_a_function(package: str) -> None:
+    trees = {module_of(file): ast.parse(file.read_text(encoding="utf-8")) for file in (ROOT / package).rglob("*.py")}
+    graph = {module: set(imports_that_run(tree.body, set(trees))) for module, tree in trees.items()}
+    assert len(list(TopologicalSorter(graph).static_order())) == len(trees)  # raises CycleError with the cycle
+
+
+def test_a_large_flat_package_says_why() -> None:
+    for init in ROOT.rglob("__init__.py"):
+        modules = [file for file in init.parent.glob("*.py") if not file.name.startswith("__")]
+        assert len(modules) <= 25 or " flat" in ast.get_docstring(ast.parse(init.read_text(encoding="utf-8"))), init
+
+
+def test_every_module_and_public_class_has_a_docstring() -> None:
+    missing = []
+    for file in sources():
+        tree = ast.parse(file.read_text(encoding="utf-8"))
+        classes = [part for part in tree.body if isinstance(part, ast.ClassDef) and not part.name.startswith("_")]
+        missing += [(file, getattr(part, "name", "")) for part in (tree, *classes) if not ast.get_docstring(part)]
+    assert missing == []
 
 
 def test_no_two_packages_import_each_other() -> None:

@@ -14,6 +14,7 @@ from gostore.core.errors import PolicyError
 from gostore.explore.answers import Answers
 from gostore.explore.apps import NODES_MAX, Apps, Depends, Ran
 from gostore.explore.lines import Act
+from gostore.lab.replies import StudentError, action_of
 from gostore.protocol.node import Action, Core
 from gostore.protocol.program import Program
 from gostore.protocol.texts import ATTRIBUTES_MAX
@@ -123,10 +124,8 @@ class RemoteCallbacks:
         """Run a search operation in the sandbox, and decode the resulting state and actions.
 
         Raises :class:`Depends` or :class:`PolicyError` if the sandbox reports one, and
-        :class:`~gostore.lab.remote.StudentError` if its reply is malformed.
+        :class:`~gostore.lab.replies.StudentError` if its reply is malformed.
         """
-        from gostore.lab.remote import StudentError, action_of
-
         match self._student.ask("search", what, self._search, *args):
             case ["depends", str(owner), str(name)]:
                 raise Depends((owner, name))
@@ -142,9 +141,7 @@ class RemoteCallbacks:
 
 
 def _pairs(answer: Any, *kinds: type) -> list[Any]:
-    """Return ``answer`` if it lists pairs of these types, else raise :class:`~gostore.lab.remote.StudentError`."""
-    from gostore.lab.remote import StudentError
-
+    """Return ``answer`` if it lists pairs of these types, else raise :class:`~gostore.lab.replies.StudentError`."""
     if isinstance(answer, list) and all(isinstance(pair, list) and (*map(type, pair),) == kinds for pair in answer):
         return answer
     raise StudentError("the student's process sent an unreadable answer")

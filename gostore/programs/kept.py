@@ -16,7 +16,7 @@ from gostore.core.errors import GoStoreError
 from gostore.programs.keeper import receive, send
 from gostore.programs.running import Running
 from gostore.system.descriptors import connections_max
-from gostore.usercode.modules import on_first_import
+from gostore.usercode.module_origin import on_first_import
 
 
 class ProgramError(GoStoreError):

@@ -32,7 +32,7 @@ from gostore.sim.net import CLIENT, Host, NetConfig, Network
 from gostore.sim.scheduler import EPOCH_S, Scheduler
 from gostore.sim.trace import Trace
 from gostore.usercode.clocks import Clock
-from gostore.usercode.modules import on_first_import
+from gostore.usercode.module_origin import on_first_import
 from gostore.usercode.surroundings import Beside
 
 on_first_import.append(guard.suspended)

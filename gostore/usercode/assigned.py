@@ -16,7 +16,7 @@ import types
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from gostore.usercode.modules import is_own
+from gostore.usercode.module_origin import is_own
 from gostore.usercode.plain import NOTHING
 from gostore.usercode.texts import cells, texts_of_file
 

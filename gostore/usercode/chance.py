@@ -16,7 +16,7 @@ from collections.abc import Callable
 from types import CodeType, ModuleType
 from typing import Any, Final
 
-from gostore.usercode.modules import imported
+from gostore.usercode.module_origin import imported
 from gostore.usercode.standins import StandIn, Twin
 
 SEED_BITS: Final = 128

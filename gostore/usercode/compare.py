@@ -21,7 +21,7 @@ from importlib.machinery import SourceFileLoader, SourcelessFileLoader
 from typing import Any, Final
 from zipimport import zipimporter
 
-from gostore.usercode.modules import GIVEN, home_of, is_nodes_own
+from gostore.usercode.module_origin import GIVEN, home_of, is_nodes_own
 from gostore.usercode.names import bound_in, codes_in, named_by, names_in, names_read, statements
 from gostore.usercode.plain import NOTHING, is_plain, same_value
 

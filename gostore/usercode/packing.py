@@ -13,7 +13,7 @@ from typing import Any, Final
 from gostore.core.errors import PolicyError
 from gostore.usercode.assigned import assigned_by_program, assigned_in_module
 from gostore.usercode.collector import FILLED, reference_to, source_of_value
-from gostore.usercode.modules import is_own
+from gostore.usercode.module_origin import is_own
 from gostore.usercode.names import mangled, statements
 from gostore.usercode.plain import NOTHING, RECURSION, RECURSION_LIMIT, is_plain, refilled, written
 from gostore.usercode.shipped import Shipped, attached

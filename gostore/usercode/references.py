@@ -12,7 +12,7 @@ from types import ModuleType
 from typing import Any, Literal
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.usercode.modules import is_own
+from gostore.usercode.module_origin import is_own
 
 
 def load_reference(

@@ -16,7 +16,8 @@ from gostore.core.ports import Rng
 from gostore.usercode import chance, clocks
 from gostore.usercode.clocks import VIRTUAL, Clock
 from gostore.usercode.iterators import ITERTOOLS
-from gostore.usercode.modules import OwnModules, Pickle, imported
+from gostore.usercode.module_origin import imported
+from gostore.usercode.modules import OwnModules, Pickle
 from gostore.usercode.steps import UNCOUNTED, Steps
 
 _REFUSED_NAMES: Final = {

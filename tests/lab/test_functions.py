@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from gostore.lab.remote import Student, StudentError
+from gostore.lab.remote import Student
+from gostore.lab.replies import StudentError
 from gostore.lab.subject import ClassSubject
 from gostore.lab.submissions import needed
 

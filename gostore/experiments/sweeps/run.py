@@ -35,7 +35,7 @@ from gostore.install import how_to_install
 from gostore.system.pool import Lost, Pool
 from gostore.system.processes import processors
 from gostore.usercode.identity import FORMER_DIGITS, Source
-from gostore.usercode.modules import is_own
+from gostore.usercode.module_origin import is_own
 from gostore.usercode.parcel import Parcel, packed, pickled
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import Any
 from gostore.usercode.assigned import assigned_by_program, assigned_in_module
 from gostore.usercode.compare import given_in, value_of
 from gostore.usercode.identity import Source
-from gostore.usercode.modules import is_own
+from gostore.usercode.module_origin import is_own
 from gostore.usercode.plain import NOTHING
 from gostore.usercode.texts import module_text, texts_of_file
 
