@@ -20,7 +20,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Self, TypeGuard, TypeVar
 
-from gostore.core.arguments import own_number
+from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import ConfigError
 from gostore.core.slots import PolicySource
 
@@ -94,7 +94,7 @@ class Section:
             elif typing.get_origin(hint) is tuple and isinstance(value, list):
                 arguments[name] = tuple(value)
             else:
-                arguments[name] = own_number(value)
+                arguments[name] = from_numpy_scalar(value)
         for f in fields(typing.cast(Any, cls)):
             required = f.default is dataclasses.MISSING and f.default_factory is dataclasses.MISSING
             if required and f.name not in arguments:

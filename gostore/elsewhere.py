@@ -2,7 +2,7 @@
 
 In the browser (JupyterLite) there are no processes or network connections, so each stub raises an error that explains
 this. A notebook prints that message instead of a traceback, and "Run all" continues. The variables that the cell would
-have assigned become :class:`Absent` placeholders, which give a similar message when they are used.
+have assigned become :class:`BrowserPlaceholder` placeholders, which give a similar message when they are used.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def __getattr__(name: str) -> Callable[..., NoReturn]:
     return function
 
 
-class Absent:
+class BrowserPlaceholder:
     """A placeholder for a variable that a notebook cell could not assign because it needs a local installation."""
 
     def __init__(self, name: str) -> None:
@@ -70,7 +70,7 @@ def _print_notice(shell: Any, _: type, error: OnlyOnAComputer, trace: TracebackT
     while trace is not None and trace.tb_frame.f_globals is not shell.user_ns:
         trace = trace.tb_next
     if trace is not None:
-        shell.user_ns.update((name, Absent(name)) for name in _unassigned_names(trace))
+        shell.user_ns.update((name, BrowserPlaceholder(name)) for name in _unassigned_names(trace))
     print(error.message)
 
 

@@ -26,8 +26,8 @@ from zlib import crc32
 from gostore.core.errors import ConfigError
 from gostore.core.events import Events
 from gostore.core.ports import Clock, Disk, File, Rng
-from gostore.core.stamps import NodeStamps
-from gostore.system.descriptors import CONNECTIONS_MAX, Reserve, connections_max
+from gostore.core.stamps import NodeHybridClock
+from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, connections_max
 from gostore.system.interfaces import own_address
 from gostore.system.memory import free_bytes
 from gostore.system.private import make_private
@@ -120,10 +120,10 @@ class Env:
     """Whether the CPU has AES instructions. Without them, ChaCha20 is the faster cipher."""
     codec: Callable[..., Any] | None = None
     """A replacement for :class:`gostore.comm.packets.Codec`, which encrypts and decrypts packets, or None to use it."""
-    stamps: Callable[[Any], NodeStamps] = NodeStamps
+    stamps: Callable[[Any], NodeHybridClock] = NodeHybridClock
     """Creates the node's hybrid logical clock from the wall clock ``clock``."""
     events: Events = field(init=False)
-    hlc: NodeStamps = field(init=False)
+    hlc: NodeHybridClock = field(init=False)
     tasks: Tasks = field(init=False)
     on_fatal: Callable[[str], None] | None = None
     """Called once after a fatal error, such as a failed fsync. The owner of the node must then stop it."""
@@ -363,7 +363,7 @@ class RealDisk:
         self._workers: dict[str, Worker] = {}
         _make_durably(self.root)
         self._lock = _lock(self.root)
-        self._reserve = Reserve()
+        self._reserve = DescriptorReserve()
 
     def open(self, name: str, *, create: bool = False) -> File:
         flags = os.O_RDWR | os.O_APPEND | os.O_CLOEXEC | (os.O_CREAT if create else 0)

@@ -37,7 +37,7 @@ def folder(kind: str) -> Path:
 
 
 @dataclass(slots=True)
-class Copied:
+class MaterialsCopyResult:
     """The result of copying the teaching materials, as paths relative to the target directory.
 
     ``new`` lists the files that were created. ``kept`` lists existing files that differ from the shipped ones and were
@@ -48,13 +48,13 @@ class Copied:
     kept: list[Path] = field(default_factory=list)
 
 
-def copy(target: Path, *, solutions: bool = False) -> Copied:
+def copy(target: Path, *, solutions: bool = False) -> MaterialsCopyResult:
     """Copy the notebooks, the labs and the manual into ``target`` without overwriting any file. Raises ``OSError``.
 
     With ``solutions``, the instructor-only files of the labs are copied too.
     """
     skipped = _SKIPPED if solutions else (*_SKIPPED, *OF_TEACHER)
-    copied = Copied()
+    copied = MaterialsCopyResult()
     for kind in KINDS:
         source = folder(kind)
         for file in sorted(source.rglob("*")):

@@ -17,21 +17,21 @@ from typing import Any, Final
 from gostore.cluster import RingCache
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
-from gostore.consensus import PROFILES, Paced, RaftTunables
+from gostore.consensus import PROFILES, AdaptiveTunables, RaftTunables
 from gostore.consensus.groups import Groups
 from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
 from gostore.env import Env
-from gostore.process import Stoppable, forked, node_of
+from gostore.process import StoppableNode, open_real_node, run_forked
 from gostore.recovery import fence
 from gostore.recovery.copies import refuse_copy
-from gostore.recovery.departure import how_to_return, mark_left, refuse_removed, set_aside
+from gostore.recovery.departure import format_rejoin_advice, mark_left, refuse_removed, set_aside
 from gostore.recovery.owner import refuse_other_owner
 from gostore.services.admin import AdminService
-from gostore.services.cls import ClsService, next_incarnation
-from gostore.services.cls.arrival import arrive
-from gostore.services.cls.history import History
+from gostore.services.cls import MembershipService, next_incarnation
+from gostore.services.cls.arrival import discover_cluster
+from gostore.services.cls.history import MembershipLog
 from gostore.services.db import DbService
 from gostore.services.fs import FsService
 from gostore.services.fs.rest import RestServer
@@ -60,7 +60,7 @@ STOP_TIMEOUT_S: Final = 2.0
 """Seconds after which a graceful stop is aborted. This is safe because acknowledged writes are already on disk."""
 
 
-class _Members:
+class _LateBoundResolver:
     """The endpoint's resolver from node names to addresses, filled in once the membership service exists.
 
     The endpoint needs a resolver, but must be created before the membership service, which depends on it.
@@ -83,7 +83,7 @@ def _raft_tunables(config: NodeConfig) -> RaftTunables:
     )
 
 
-class Node(Stoppable):
+class Node(StoppableNode):
     """One node of the store. All its services share one RPC endpoint, one write-ahead log and one chunk store."""
 
     def __init__(self, config: NodeConfig, env: Env) -> None:
@@ -114,16 +114,16 @@ class Node(Stoppable):
         recovered = await fence.pass_fence(env, config.secret)
         self.wal = await Wal.open(env, config.storage)
         self._stops.append(self.wal.close)
-        history = History(self.wal)
+        history = MembershipLog(self.wal)
         saved = history.load(RingCache())
         refuse_other_owner(env, saved, config.data_dir)
         self.blobs = await BlobStore.open(env)
         above = 0
         if config.cls.arrival_s and history.empty:
-            above, contacts = await arrive(env, config)
+            above, contacts = await discover_cluster(env, config)
             config = self.config = replace(config, join=contacts)
         incarnation = await next_incarnation(env, above)
-        members = _Members()
+        members = _LateBoundResolver()
         self.endpoint = Endpoint(
             env, cluster=config.cluster, secret=config.secret, host=config.host, advertise=config.advertise,
             tcp_port=config.tcp_port, udp_port=config.udp_port, incarnation=incarnation, resolver=members,
@@ -132,9 +132,9 @@ class Node(Stoppable):
         tunables = _raft_tunables(config).within(
             config.comm.message_size_bytes_max, config.storage.record_size_bytes_max
         )
-        self.groups = Groups(env, self.endpoint, self.wal, Paced(tunables, self.endpoint.pace))
+        self.groups = Groups(env, self.endpoint, self.wal, AdaptiveTunables(tunables, self.endpoint.pace))
         policy = config.policies.get("placement")
-        self.cls = ClsService(
+        self.cls = MembershipService(
             env, self.endpoint, self.wal, self.groups, config, PolicySource.from_wire(policy) if policy else None
         )
         members.address = self.cls.address
@@ -188,7 +188,7 @@ class Node(Stoppable):
             await self.cls.start()
         except GoStoreError as error:
             if error.details.get("removed"):
-                self.env.log.error("%s", how_to_return(self.env.name))
+                self.env.log.error("%s", format_rejoin_advice(self.env.name))
                 self._on_left()
                 return
             self.env.fatal(f"cannot join: {error.message}")
@@ -233,11 +233,11 @@ class Node(Stoppable):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a node in a process forked by the zygote and return its exit status; see :func:`gostore.process.forked`.
+    """Run a node in a process forked by the zygote and return its exit status; see :func:`gostore.process.run_forked`.
 
     ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``.
     """
-    return forked(lambda on_ready: _serve(config, sockets, on_ready, added=True), ready_fd)
+    return run_forked(lambda on_ready: _serve(config, sockets, on_ready, added=True), ready_fd)
 
 
 def run(config: NodeConfig, *, on_ready: Callable[[dict[str, Any]], None], added: bool = False) -> None:
@@ -259,7 +259,7 @@ async def _serve(
     data_dir = Path(config.data_dir)
     old_files = set_aside(data_dir) if added else None
     refuse_removed(config.name, data_dir)
-    async with node_of(Node, config, sockets) as node:
+    async with open_real_node(Node, config, sockets) as node:
         env = node.env
         env.tasks.start(manage_memory(), name="return memory")
         if old_files is not None:

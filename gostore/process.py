@@ -22,7 +22,7 @@ EXIT_CONFIG: Final = 1
 Figures = dict[str, Any]
 
 
-class Stoppable:
+class StoppableNode:
     """The base class of a node that runs until it is asked to stop or hits a fatal error."""
 
     def __init__(self) -> None:
@@ -36,10 +36,10 @@ class Stoppable:
         await self._ended.wait()
 
 
-N = TypeVar("N", bound=Stoppable)
+N = TypeVar("N", bound=StoppableNode)
 
 
-def forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
+def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
     """Run ``serve(on_ready)`` in a process that the zygote has forked, and return the exit status.
 
     One JSON line on ``ready_fd`` reports either that the node answers calls (``{"ready": {...}}``) or why it could not
@@ -57,7 +57,7 @@ def forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]
 
 
 @asynccontextmanager
-async def node_of(
+async def open_real_node(
     make: Callable[[NodeConfig, Env], N], config: NodeConfig, sockets: dict[str, socket.socket]
 ) -> AsyncIterator[N]:
     """Yield a new node with a real environment. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""

@@ -8,7 +8,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from gostore.cli.common import command, plain, report, table
+from gostore.cli.common import command, escape_control_characters, report, table
 from gostore.core.errors import BadRequest, NotFound, Unavailable
 
 NAMES = ("[red]x[/red]", "[/x]", "[link=http://a]b[/link]", "a\x1b[31mred", "a\nb", "\x9b2J", "\u202egnp.exe", "\ud800")
@@ -25,7 +25,7 @@ def test_names_are_text_everywhere(name: str) -> None:
 
     result = CliRunner().invoke(show, env={"COLUMNS": "200"})
     assert result.exit_code == 1
-    shown = plain(name)
+    shown = escape_control_characters(name)
     assert all(c.isprintable() for c in shown)
     assert result.stdout.count(shown) == 5
     assert shown.replace("\\n", "\n") in result.stderr

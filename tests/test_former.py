@@ -18,7 +18,7 @@ from gostore.config import StorageConfig
 from gostore.consensus.messages import COMMAND, CONFIGURATION, Point
 from gostore.core.errors import ConfigError, Corrupt, NotSupported, Unavailable
 from gostore.recovery import former, offline
-from gostore.recovery.former import BEGIN, END, ENTRY, PIECE, PROMISE, TRUNCATE, FormerLog, convert
+from gostore.recovery.former import BEGIN, END, ENTRY, PIECE, PROMISE, TRUNCATE, LegacyShardLog, convert
 from gostore.services.db.service import FORMER_GROUPS, holds
 
 STORED = Path(__file__).parent / "formats" / "v1_2" / "cluster"
@@ -61,7 +61,7 @@ def test_an_interrupted_conversion_is_done_again(stored: Path, monkeypatch: pyte
 
     def content(root: Path) -> dict[str, Any]:
         async def read() -> dict[str, Any]:
-            async with offline.stopped_nodes(places(root), StorageConfig()) as (_, wals):
+            async with offline.open_stopped_nodes(places(root), StorageConfig()) as (_, wals):
                 assert not any(holds(wal, group) for wal in wals.values() for group in FORMER_GROUPS)
                 found = {}
                 for name, wal in wals.items():
@@ -133,8 +133,8 @@ def begin(index: int, *, reset: bool = False, members: tuple[str, ...] = ("n1",)
     return Record(BEGIN, msgpack.packb([index, 1, [list(members), 1, 1, 1], reset]))
 
 
-def read(*records: Record) -> FormerLog:
-    return FormerLog(Log(*records), 1)  # type: ignore[arg-type]
+def read(*records: Record) -> LegacyShardLog:
+    return LegacyShardLog(Log(*records), 1)  # type: ignore[arg-type]
 
 
 def test_entries_truncations_and_configurations() -> None:

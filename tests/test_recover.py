@@ -78,7 +78,7 @@ async def offline(
             logging.getLogger(),
         )
     try:
-        async with recover.opened(envs.values(), StorageConfig()) as wals:
+        async with recover.open_stopped_logs(envs.values(), StorageConfig()) as wals:
             return await job(envs, wals)
     finally:
         for env in envs.values():

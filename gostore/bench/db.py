@@ -26,7 +26,7 @@ from typing import Any, Final
 from gostore.bench.cases import Case, case, check_peers
 from gostore.bench.processes import read_line, run_module
 from gostore.bench.recovery import recovery_s
-from gostore.bench.stores import OPERATIONS, PEERS, Contender, GoStore
+from gostore.bench.stores import OPERATIONS, PEERS, BenchStore, GoStore
 from gostore.core.errors import NotSupported
 
 CLIENTS: Final = (64, 1)
@@ -48,7 +48,7 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
     check_peers(peers, PEERS)
     rates: dict[tuple[str, int, str], list[float]] = {}
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
-        stores: list[Contender] = [GoStore(Path(directory), stack)]
+        stores: list[BenchStore] = [GoStore(Path(directory), stack)]
         for peer in peers:
             try:
                 stores.append(PEERS[peer](Path(directory), stack))
@@ -57,7 +57,7 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
         for store in stores:
             if "get" in store.operations:
                 with _loads(store, "fill", 1, 1) as processes:
-                    _go(processes)
+                    _run_loads(processes)
         for number in range(rounds):
             for clients in CLIENTS:
                 for operation in OPERATIONS:
@@ -92,7 +92,7 @@ def _case(rates: dict[tuple[str, int, str], list[float]], peer: str, clients: in
     return case(name, "1/s", ours, theirs, peer) | {"target": TARGETS[clients, operation] if peer == "etcd" else None}
 
 
-def measure(store: Contender, operation: str, clients: int) -> dict[str, float]:
+def measure(store: BenchStore, operation: str, clients: int) -> dict[str, float]:
     """Run one load against a store, and return ``rate`` (operations per second), ``p50_ms`` and ``p99_ms``.
 
     The latencies are the worst among the client processes. For puts, ``syncs`` is the number of syncs per put, if the
@@ -100,7 +100,7 @@ def measure(store: Contender, operation: str, clients: int) -> dict[str, float]:
     """
     before = store.syncs()
     with _loads(store, operation, clients, min(store.processes, clients)) as processes:
-        results = _go(processes)
+        results = _run_loads(processes)
     after, operations = store.syncs(), sum(result["operations"] for result in results)
     metrics = {
         "rate": sum(result["operations"] / result["seconds"] for result in results),
@@ -113,7 +113,7 @@ def measure(store: Contender, operation: str, clients: int) -> dict[str, float]:
 
 
 @contextmanager
-def _loads(store: Contender, operation: str, clients: int, processes: int) -> Iterator[list[subprocess.Popen[str]]]:
+def _loads(store: BenchStore, operation: str, clients: int, processes: int) -> Iterator[list[subprocess.Popen[str]]]:
     """Start the client processes for one load, and yield them once they are connected."""
     with ExitStack() as stack:
         started = []
@@ -128,7 +128,7 @@ def _loads(store: Contender, operation: str, clients: int, processes: int) -> It
         yield started
 
 
-def _go(processes: Sequence[subprocess.Popen[str]]) -> list[dict[str, Any]]:
+def _run_loads(processes: Sequence[subprocess.Popen[str]]) -> list[dict[str, Any]]:
     for process in processes:
         assert process.stdin is not None
         process.stdin.write("\n")

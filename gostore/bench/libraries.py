@@ -43,7 +43,7 @@ class Library(Protocol):
     async def call(self, payload: Any) -> Any: ...
 
 
-class Endpoints:
+class GoStoreRpc:
     """The adapter for GoStore's RPC endpoint, with encryption, at-most-once execution, deadlines and timestamps."""
 
     def __init__(self) -> None:
@@ -212,7 +212,7 @@ class Grpc:
         return await self._echo(payload)
 
 
-class Raw(asyncio.Protocol):
+class RawAsyncio(asyncio.Protocol):
     """The baseline without an RPC library: length-prefixed msgpack with request ids over one TCP connection.
 
     It shows the cost of asyncio itself.
@@ -253,7 +253,7 @@ class Raw(asyncio.Protocol):
         self._transport.write(self._LENGTH.pack(len(message)) + message)
 
     async def serve(self) -> int:
-        server = await asyncio.get_running_loop().create_server(lambda: Raw(answers=True), HOST, 0)
+        server = await asyncio.get_running_loop().create_server(lambda: RawAsyncio(answers=True), HOST, 0)
         return int(server.sockets[0].getsockname()[1])
 
     async def connect(self, port: int) -> None:
@@ -267,12 +267,12 @@ class Raw(asyncio.Protocol):
 
 
 LIBRARIES: Final[dict[str, Callable[[], Library]]] = {
-    "gostore": Endpoints,
+    "gostore": GoStoreRpc,
     "aiorpcx": AiorpcX,
     "rpyc": Rpyc,
     "pyzmq": PyZmq,
     "grpc": Grpc,
-    "raw": Raw,
+    "raw": RawAsyncio,
 }
 
 

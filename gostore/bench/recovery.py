@@ -63,7 +63,7 @@ async def _build_log(directory: Path, entries: int) -> None:
 
 async def _recover(directory: Path, entries: int) -> float:
     """Open the log and return the seconds until all entries are applied and the replica serves."""
-    env, machine = real_env("n1", directory), CountingMachine()
+    env, machine = real_env("n1", directory), BareShardMachine()
     started_s = time.perf_counter()
     wal = await Wal.open(env, StorageConfig())
     endpoint = Endpoint(
@@ -93,7 +93,7 @@ class NoPeers:
         return None
 
 
-class CountingMachine:
+class BareShardMachine:
     """Adapts a shard's state machine to a Raft group, without the database service around it."""
 
     def __init__(self) -> None:

@@ -43,7 +43,7 @@ from gostore.core.address import Address
 from gostore.core.errors import Timeout
 from gostore.env import memory_bytes
 from gostore.experiments.simulation import run_seed
-from gostore.services.cls import ClsService, next_incarnation
+from gostore.services.cls import MembershipService, next_incarnation
 from gostore.sim import simulate
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal
@@ -90,7 +90,7 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
         rates.append(rate)
         events.append(swim_rate())
         messages.append(protocol_rate())
-        worlds.append(world_ms())
+        worlds.append(simulation_setup_ms())
         graded.append(protocol_rate(graded=True))
         progress(
             f"round {number + 1} of {rounds}: per CPU second, {rate:.1f} virtual s and {rate_events:,.0f} callbacks, "
@@ -151,7 +151,7 @@ def run_rate() -> tuple[float, float]:
         return virtual_s / spent(), events / spent()
 
 
-def world_ms() -> float:
+def simulation_setup_ms() -> float:
     """Return the median CPU time, in milliseconds, to create and close a simulated cluster of five nodes."""
     times = []
     for seed in range(50):
@@ -210,7 +210,7 @@ def swim_rate() -> float:
             return world.trace.messages / spent()
 
 
-class Asker:
+class PingProtocol:
     """The benchmark's user protocol: each node periodically sends a request to a random peer, which replies."""
 
     me: Any
@@ -235,7 +235,7 @@ def protocol_rate(*, graded: bool = False) -> float:
 
     With ``graded``, the trace hash and the input log are disabled, as in a lab.
     """
-    with simulate(ASKERS, protocol=Asker, seed=1, hashed=not graded) as cluster:
+    with simulate(ASKERS, protocol=PingProtocol, seed=1, hashed=not graded) as cluster:
         if graded:
             cluster.forgo_notes()
         before = cluster.sim.trace.messages
@@ -251,7 +251,7 @@ class _Membership:
         self._count = count
         self._profile = profile
         self._cache = cache
-        self.cls: ClsService | None = None
+        self.cls: MembershipService | None = None
 
     def address(self, name: str) -> Address | None:
         return self.cls.address(name) if self.cls is not None else None
@@ -273,7 +273,7 @@ class _Membership:
             incarnation=await next_incarnation(node.env), resolver=self, config=config.comm,
         )  # fmt: skip
         groups = Groups(node.env, endpoint, wal, PROFILES[self._profile])
-        self.cls = ClsService(node.env, endpoint, wal, groups, config, None, cache=self._cache)
+        self.cls = MembershipService(node.env, endpoint, wal, groups, config, None, cache=self._cache)
         endpoint.register(groups)
         endpoint.register(self.cls)
         await endpoint.start()

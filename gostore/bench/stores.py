@@ -25,7 +25,7 @@ OPERATIONS: Final = ("put", "get")
 CONTAINER: Final = "bench"
 
 
-class Contender(Protocol):
+class BenchStore(Protocol):
     """A running store under test.
 
     ``processes`` is the number of processes among which many clients are divided. ``specs(processes)`` returns the
@@ -55,7 +55,7 @@ class Client(Protocol):
     async def close(self) -> None: ...
 
 
-class GoStore(Contender):
+class GoStore(BenchStore):
     """A three-node GoStore cluster under test. It has one shard, so that there is one Raft group, as in etcd."""
 
     name = "gostore"
@@ -116,7 +116,7 @@ class GoStoreClient:
         await self._connection.close()
 
 
-class Etcd(Contender):
+class Etcd(BenchStore):
     """A local three-member etcd cluster under test."""
 
     name = "etcd"
@@ -145,10 +145,10 @@ class Etcd(Contender):
             with grpc.insecure_channel(f"127.0.0.1:{port}", options=NO_PROXY) as channel:
                 ask = channel.unary_unary("/etcdserverpb.Maintenance/Status")
                 try:
-                    status = dict(fields(ask(b"", timeout=1.0)))
+                    status = dict(decode_protobuf_fields(ask(b"", timeout=1.0)))
                 except grpc.RpcError:
                     continue
-                if status.get(4) and status[4] == dict(fields(status[1])).get(2):
+                if status.get(4) and status[4] == dict(decode_protobuf_fields(status[1])).get(2):
                     return port
         return None
 
@@ -183,17 +183,17 @@ class EtcdClient:
         await self._channel.channel_ready()
 
     async def put(self, key: str, value: bytes) -> None:
-        await self._put(packed(1, key.encode()) + packed(2, value))
+        await self._put(encode_protobuf_field(1, key.encode()) + encode_protobuf_field(2, value))
 
     async def get(self, key: str) -> bytes:
-        answer = dict(fields(await self._range(packed(1, key.encode()))))
-        return bytes(dict(fields(answer[2]))[5])
+        answer = dict(decode_protobuf_fields(await self._range(encode_protobuf_field(1, key.encode()))))
+        return bytes(dict(decode_protobuf_fields(answer[2]))[5])
 
     async def close(self) -> None:
         await self._channel.close()
 
 
-class Redis(Contender):
+class Redis(BenchStore):
     """A single local Redis server under test, which syncs every write (``appendfsync always``)."""
 
     name = "redis"
@@ -245,7 +245,7 @@ class RedisClient:
         await self._client.aclose()
 
 
-class PySyncObj(Contender):
+class PySyncObj(BenchStore):
     """A PySyncObj cluster under test. The client processes are its members, so it is recreated for every run.
 
     Only the leader writes, so it runs all clients. Reads are not measured, because they send no messages.
@@ -308,13 +308,13 @@ class PySyncObjClient:
         self._node.destroy()
 
 
-def packed(number: int, content: bytes) -> bytes:
+def encode_protobuf_field(number: int, content: bytes) -> bytes:
     """Encode ``content``, which must be under 128 bytes, as the length-delimited protobuf field ``number``."""
     assert len(content) < 128
     return bytes((number << 3 | 2, len(content))) + content
 
 
-def fields(message: bytes) -> Iterator[tuple[int, Any]]:
+def decode_protobuf_fields(message: bytes) -> Iterator[tuple[int, Any]]:
     """Yield (field number, value) for each field of a protobuf message. A value is an integer or bytes."""
     offset = 0
 
@@ -339,7 +339,11 @@ def fields(message: bytes) -> Iterator[tuple[int, Any]]:
             offset += size
 
 
-PEERS: Final[dict[str, Callable[[Path, ExitStack], Contender]]] = {"etcd": Etcd, "redis": Redis, "pysyncobj": PySyncObj}
+PEERS: Final[dict[str, Callable[[Path, ExitStack], BenchStore]]] = {
+    "etcd": Etcd,
+    "redis": Redis,
+    "pysyncobj": PySyncObj,
+}
 
 
 CLIENTS: Final[dict[str, Callable[[Spec], Client]]] = {

@@ -17,7 +17,7 @@ from gostore.check.initial import FROM_HISTORY, MODELS_OWN
 from gostore.check.linearizability import KeyVerdict, Linearizability, Verdict, check_linearizable
 from gostore.check.lists import REGISTERS
 from gostore.check.models import show_operation, show_value
-from gostore.check.own import as_judge
+from gostore.check.own import wrap_custom_model
 from gostore.check.requests import MODEL as REQUESTS
 from gostore.check.requests import as_model
 from gostore.check.search import STEPS_MAX
@@ -27,7 +27,7 @@ from gostore.check.transactions import MODEL as TRANSACTIONS
 from gostore.core.errors import BadRequest
 
 
-class Lines(str):
+class MultilineText(str):
     """A multi-line string whose ``repr`` is the text itself, so that a notebook shows it without quotes or escapes."""
 
     __slots__ = ()
@@ -147,7 +147,7 @@ def _check(
     initial: Any,
 ) -> Answer:
     run = None
-    model = as_judge(model)
+    model = wrap_custom_model(model)
     if hasattr(what, "history") and not isinstance(what, History):
         run = what
         if callable(model):
@@ -173,7 +173,7 @@ def _check(
         sentence = "fine: never two inside" if history.model == "lock" else result.text()
         return Answer(result.verdict.value, sentence, seed=seed, run=run, initial=initial_value)
     sentence, time_s, about = _explain(history, result)
-    return Answer(result.verdict.value, sentence, Lines(result.text()), time_s, seed, run, initial_value, about)
+    return Answer(result.verdict.value, sentence, MultilineText(result.text()), time_s, seed, run, initial_value, about)
 
 
 def judge(
@@ -197,7 +197,7 @@ def judge(
 
 def _invariant(run: Any, function: Callable[[Any], object]) -> Answer:
     try:
-        violation = broken(function, getattr(run, "running_apps", run.apps)())
+        violation = invariant_violation(function, getattr(run, "running_apps", run.apps)())
     except AssertionError as error:
         violation = str(error) or "an assertion failed"
     seed = getattr(run, "seed", None)
@@ -206,7 +206,7 @@ def _invariant(run: Any, function: Callable[[Any], object]) -> Answer:
     return Answer("not", violation, seed=seed, run=run)
 
 
-def broken(function: Callable[[Any], object], apps: Any) -> str:
+def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
     """Evaluate an invariant on the nodes' objects. Return a description of the violation, or "" if it holds.
 
     Exceptions of the invariant propagate.
@@ -236,11 +236,11 @@ def _delivered(given: Iterable[Any], name: str, run: Any) -> Answer:
 
 # the one-sentence summary of a violation
 
-Told = tuple[str, float | None, tuple[Operation, ...]]
+ViolationSummary = tuple[str, float | None, tuple[Operation, ...]]
 """The summary of a violation: (description, time in seconds, the operations that contradict each other)."""
 
 
-def _explain(history: History, result: Linearizability | Serializability) -> Told:
+def _explain(history: History, result: Linearizability | Serializability) -> ViolationSummary:
     if isinstance(result, Serializability):
         first = result.anomalies[0] if result.anomalies else None
         return (first.text.splitlines()[0] if first else result.text()), None, ()
@@ -252,7 +252,7 @@ def _explain(history: History, result: Linearizability | Serializability) -> Tol
     return _impossible(history, key, result.initial)
 
 
-def _both_inside(history: History) -> Told | None:
+def _both_inside(history: History) -> ViolationSummary | None:
     """Describe the first time at which two clients certainly hold the same lock, or return None if there is none.
 
     A client certainly holds the lock from the return of its acquire to the invocation of its release.
@@ -299,7 +299,7 @@ def _expected_value(
     return f"{other} {'was there at first' if other == show_value(first) else 'had been written'}", []
 
 
-def _impossible(history: History, key: KeyVerdict, first: Any) -> Told:
+def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSummary:
     counterexample = key.counterexample
     if counterexample is None:
         return f"{key.operations} operations have no order that explains their results", None, ()

@@ -30,7 +30,7 @@ from typing import Any, Final
 
 from gostore.check.history import Operation, Outcome
 from gostore.check.models import Model, show_operation, show_value
-from gostore.check.search import Budget, Configuration, Found, Item, Problem, Search, open_classes
+from gostore.check.search import Budget, Configuration, Item, Problem, Search, SearchOutcome, open_classes
 
 EXPLAIN_STEPS_MIN: Final = 300_000
 """The minimum budget of model steps for shrinking one counterexample: about a second."""
@@ -127,14 +127,14 @@ def _shortest_prefix(problem: Problem, stuck: int, left: Budget) -> Problem:
         # cause.
         middle = stuck if low == stuck else (low + high) // 2
         prefix = _prefix(problem, middle)
-        if _probe(prefix, [prefix.start], middle, left) is Found.NONE:
+        if _probe(prefix, [prefix.start], middle, left) is SearchOutcome.NONE:
             high = middle
         else:
             low = middle + 1
     return _prefix(problem, high)
 
 
-def _probe(problem: Problem, starts: Sequence[Configuration], operations: int, left: Budget) -> Found:
+def _probe(problem: Problem, starts: Sequence[Configuration], operations: int, left: Budget) -> SearchOutcome:
     """Run a trial search on part of the budget ``left``. Charge its steps and the cost of building the problem."""
     left.steps -= operations // 4
     part = left.part(PROBE_STEPS_MIN + PROBE_STEPS_EACH * operations)
@@ -180,7 +180,7 @@ def _starts(problem: Problem, cut: int, left: Budget) -> list[Configuration]:
     search = Search(problem, probe, upto=cut, every=True)
     result = search.run([problem.start])
     left.steps -= before - probe.steps
-    return list(dict.fromkeys(search.ends)) if result is Found.ORDER else []
+    return list(dict.fromkeys(search.ends)) if result is SearchOutcome.ORDER else []
 
 
 def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Budget) -> tuple[list[int], bool]:
@@ -204,10 +204,10 @@ def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Bud
             for index in trial:
                 items[index] = window[index]
             result = _probe(Problem(problem.model, items, problem.open), starts, len(window), left)
-            if result is Found.NONE:
+            if result is SearchOutcome.NONE:
                 kept = trial
             else:
-                minimal = minimal and (size > 1 or result is Found.ORDER)
+                minimal = minimal and (size > 1 or result is SearchOutcome.ORDER)
                 at += size
         size //= 2
     return [cut + i for i in kept], minimal

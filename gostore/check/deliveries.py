@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Any, Final, Protocol
 
-from gostore.check.models import Frozen, freeze, show_value
+from gostore.check.models import FrozenValue, freeze, show_value
 
 
 class Delivery(Protocol):
@@ -28,7 +28,7 @@ class Delivery(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Wrong:
+class DeliveryViolation:
     """A violation of a delivery property: its description, its time, and the deliveries that contradict each other."""
 
     text: str
@@ -44,7 +44,7 @@ def by_node(deliveries: Iterable[Delivery]) -> dict[str, list[Delivery]]:
     return nodes
 
 
-def order(deliveries: Sequence[Delivery]) -> Wrong | None:
+def order(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
     """Check total order: no two nodes deliver the same two values in opposite orders. Return a violation or None.
 
     Repeated values are matched one to one. A node that has fewer of them may have missed either the first or the last.
@@ -59,7 +59,7 @@ def order(deliveries: Sequence[Delivery]) -> Wrong | None:
             first, second = (lists[node][index] for index in swapped)
             pair = (freeze(first.value), freeze(second.value))
             theirs = [delivery for delivery in lists[other] if freeze(delivery.value) in pair]
-            return Wrong(
+            return DeliveryViolation(
                 f"{node} delivered {show_value(first.value)} before {show_value(second.value)}, {other} the other way "
                 "round",
                 second.time_s,
@@ -68,9 +68,9 @@ def order(deliveries: Sequence[Delivery]) -> Wrong | None:
     return None
 
 
-def _numbered(values: Sequence[Frozen]) -> list[tuple[Frozen, int]]:
+def _numbered(values: Sequence[FrozenValue]) -> list[tuple[FrozenValue, int]]:
     """Pair each value with the number of its earlier occurrences, which makes repeated values distinct."""
-    times: Counter[Frozen] = Counter()
+    times: Counter[FrozenValue] = Counter()
     numbered = []
     for value in values:
         numbered.append((value, times[value]))
@@ -96,7 +96,7 @@ def _swapped(one: Sequence[Any], other: Sequence[Any]) -> tuple[int, int] | None
     return None
 
 
-def agreement(deliveries: Sequence[Delivery]) -> Wrong | None:
+def agreement(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
     """Check agreement: all nodes that deliver anything deliver the same set of values. Return a violation or None."""
     lists = by_node(deliveries)
     values = {node: {freeze(d.value): d for d in own} for node, own in lists.items()}
@@ -104,27 +104,29 @@ def agreement(deliveries: Sequence[Delivery]) -> Wrong | None:
         for other, theirs in values.items():
             missing = next((theirs[value] for value in theirs if value not in own), None)
             if missing is not None:
-                return Wrong(
+                return DeliveryViolation(
                     f"{other} delivered {show_value(missing.value)}, {node} did not", missing.time_s, (missing,)
                 )
     return None
 
 
-def once(deliveries: Sequence[Delivery]) -> Wrong | None:
+def once(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
     """Check that no node delivers a value twice. Return a violation or None.
 
     If equal values are sent twice on purpose, the protocol must make them distinct, for example by numbering them.
     """
     for node, own in by_node(deliveries).items():
-        seen: dict[Frozen, Delivery] = {}
+        seen: dict[FrozenValue, Delivery] = {}
         for delivery in own:
             first = seen.setdefault(freeze(delivery.value), delivery)
             if first is not delivery:
-                return Wrong(f"{node} delivered {show_value(delivery.value)} twice", delivery.time_s, (first, delivery))
+                return DeliveryViolation(
+                    f"{node} delivered {show_value(delivery.value)} twice", delivery.time_s, (first, delivery)
+                )
     return None
 
 
-CHECKS: Final[dict[str, Callable[[Sequence[Delivery]], Wrong | None]]] = {
+CHECKS: Final[dict[str, Callable[[Sequence[Delivery]], DeliveryViolation | None]]] = {
     "order": order,
     "agreement": agreement,
     "once": once,

@@ -232,7 +232,7 @@ def dependencies(transactions: Sequence[Transaction], *, strict: bool = False) -
     return _Builder(transactions).build(strict=strict)
 
 
-class Timed(Protocol):
+class TimedTransaction(Protocol):
     """The interface of a transaction with an outcome and the history positions of its invocation and return."""
 
     @property
@@ -243,7 +243,7 @@ class Timed(Protocol):
     def outcome(self) -> Outcome: ...
 
 
-def real_time(transactions: Sequence[Timed]) -> Iterator[tuple[int, int]]:
+def real_time(transactions: Sequence[TimedTransaction]) -> Iterator[tuple[int, int]]:
     """Yield index pairs (a, b) such that transaction a returned before transaction b was invoked.
 
     The transitive closure of the pairs is the real-time order. Pairs start only at the returned transactions that

@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import Call, Frozen, KeyValueText, Model, Register, freeze
+from gostore.check.models import Call, FrozenValue, KeyValueText, Model, Register, freeze
 
 NEVER: Final = sys.maxsize
 """The return position used for an operation with an unknown outcome. It sorts after all real positions."""
@@ -77,7 +77,7 @@ class _ContradictionError(Exception):
         self.operations = list({id(operation): operation for operation in operations}.values())
 
 
-def contradiction(model: Model, operations: Sequence[Operation]) -> list[Operation] | None:
+def find_contradiction(model: Model, operations: Sequence[Operation]) -> list[Operation] | None:
     """Check the operations of one key for linearizability by matching each read to the unique write that it saw.
 
     Return operations that have no linearization, an empty list if the history is linearizable, or None if the values do
@@ -87,7 +87,7 @@ def contradiction(model: Model, operations: Sequence[Operation]) -> list[Operati
         return None
     calls = [(o, model.call(o)) for o in operations if o.outcome is not Outcome.FAIL]
     try:
-        versions = _Registers(model, calls) if isinstance(model, Register) else _Texts(model, calls)
+        versions = _RegisterVersions(model, calls) if isinstance(model, Register) else _StringVersions(model, calls)
         for operation, call in calls:
             if call.reads and call.known:
                 versions.read(operation, call)
@@ -102,15 +102,15 @@ def contradiction(model: Model, operations: Sequence[Operation]) -> list[Operati
 # matching reads to writes
 
 
-class _Registers:
+class _RegisterVersions:
     """The versions of one register, indexed by value."""
 
     def __init__(self, model: Register, calls: Iterable[tuple[Operation, Call]]) -> None:
         self.exact = True
         """Whether the versions capture the whole history: no value was written twice, and no compare-and-set failed."""
         self.first = Version()
-        self._versions: dict[Frozen, Version] = {model.initial: self.first}
-        self._expected: dict[Version, Frozen] = {}
+        self._versions: dict[FrozenValue, Version] = {model.initial: self.first}
+        self._expected: dict[Version, FrozenValue] = {}
         for operation, call in calls:
             for value in model.writes(call):
                 version = self._versions.get(value)
@@ -158,14 +158,14 @@ class _Registers:
         return list(existing)
 
 
-class _Texts:
+class _StringVersions:
     """The versions of one appendable string, indexed by the whole string. Its suffix identifies the latest append."""
 
     def __init__(self, model: KeyValueText, calls: Iterable[tuple[Operation, Call]]) -> None:
         self.exact = True
         self.first = Version()
-        self._texts: dict[Frozen, Version] = {model.initial: self.first}
-        self._puts: dict[Frozen, list[Operation]] = {}
+        self._texts: dict[FrozenValue, Version] = {model.initial: self.first}
+        self._puts: dict[FrozenValue, list[Operation]] = {}
         self._appends: dict[str, list[Operation]] = {}
         self._placed: dict[int, tuple[Version, Operation]] = {}
         """Maps the id of each write that a read observed to its version and the first read that observed it."""
@@ -208,7 +208,7 @@ class _Texts:
         version.reads.append(operation)
         self.exact = self.exact and version.certain
 
-    def _latest(self, text: Frozen, read: Operation) -> tuple[list[Operation], str | None]:
+    def _latest(self, text: FrozenValue, read: Operation) -> tuple[list[Operation], str | None]:
         """Return the writes that may have produced ``text``, and the string before the append (None for a put)."""
         endings = [text[-n:] for n in self._lengths if n <= len(text)] if isinstance(text, str) else []
         suffixes = [ending for ending in endings if ending in self._appends]

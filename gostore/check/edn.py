@@ -58,7 +58,7 @@ class Symbol(str):
     __slots__ = ()
 
 
-class Unreadable(ValueError):
+class EdnSyntaxError(ValueError):
     """An EDN syntax error. ``position`` is its character offset in the text."""
 
     def __init__(self, message: str, position: int) -> None:
@@ -71,7 +71,9 @@ _CLOSED: Final = object()
 
 
 class Reader:
-    """An incremental parser for the EDN forms in a string. Its methods raise :class:`Unreadable` for a syntax error."""
+    """An incremental parser for the EDN forms in a string. Its methods raise :class:`EdnSyntaxError` for a syntax
+    error.
+    """
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -104,9 +106,9 @@ class Reader:
             if match is None:
                 rest = self._text[self._at :].lstrip(" \t\r\n,")
                 if rest:
-                    raise Unreadable("a string is not terminated", len(self._text) - len(rest))
+                    raise EdnSyntaxError("a string is not terminated", len(self._text) - len(rest))
                 if end:
-                    raise Unreadable(f"a closing {end} is missing", len(self._text) - 1)
+                    raise EdnSyntaxError(f"a closing {end} is missing", len(self._text) - 1)
                 return _END
             kind, at = match.lastgroup, match.start(match.lastgroup or 0)
             text = match[kind or 0]
@@ -120,7 +122,7 @@ class Reader:
                 continue
             if kind == "close":
                 if text != end:
-                    raise Unreadable(f"there is a {text} where {end or 'no closing bracket'} was expected", at)
+                    raise EdnSyntaxError(f"there is a {text} where {end or 'no closing bracket'} was expected", at)
                 return _CLOSED
             if kind == "tag":
                 return self._value(depth, at)
@@ -131,12 +133,12 @@ class Reader:
     def _value(self, depth: int, at: int) -> Any:
         form = self._form("", depth)
         if form is _END:
-            raise Unreadable("a tag has no value after it", at)
+            raise EdnSyntaxError("a tag has no value after it", at)
         return form
 
     def _collection(self, begin: str, depth: int, at: int) -> Any:
         if depth > DEPTH_MAX:
-            raise Unreadable(f"more than {DEPTH_MAX} nested collections", at)
+            raise EdnSyntaxError(f"more than {DEPTH_MAX} nested collections", at)
         end = _ENDS.get(begin, "}")
         items = []
         while (item := self._form(end, depth)) is not _CLOSED:
@@ -144,7 +146,7 @@ class Reader:
         if end != "}" or begin == "#{":
             return items
         if len(items) % 2:
-            raise Unreadable("the last key of a map has no value", at)
+            raise EdnSyntaxError("the last key of a map has no value", at)
         try:
             return dict(zip(items[::2], items[1::2], strict=True))
         except TypeError:  # a key is a collection, which never happens in the map of an operation
@@ -169,7 +171,7 @@ def _plain(kind: str | None, text: str, at: int) -> Any:
 def _number(text: str, at: int) -> Any:
     """Parse a number, or return a :class:`Symbol` for a token that only starts like one, such as ``-`` or ``+x``."""
     if len(text) > _DIGITS_MAX:
-        raise Unreadable(f"a number of {len(text):,} characters; expected at most {_DIGITS_MAX:,}", at)
+        raise EdnSyntaxError(f"a number of {len(text):,} characters; expected at most {_DIGITS_MAX:,}", at)
     if _INTEGER.fullmatch(text):
         return int(text.rstrip("N"))
     if _FLOAT.fullmatch(text):
@@ -180,7 +182,7 @@ def _number(text: str, at: int) -> Any:
         if based := _BASED.fullmatch(text):
             return int(f"{based[1]}{based['hex'] or based['digits']}", 16 if based["hex"] else int(based["radix"]))
     except (ValueError, OverflowError):
-        raise Unreadable(f"{text:.40} is not a valid number", at) from None
+        raise EdnSyntaxError(f"{text:.40} is not a valid number", at) from None
     return Symbol(text)
 
 
@@ -188,5 +190,5 @@ def _escape(name: str, at: int) -> str:
     if len(name) == 5:
         return chr(int(name[1:], 16))
     if name not in _ESCAPES:
-        raise Unreadable(f"a string has the unknown escape \\{name}", at)
+        raise EdnSyntaxError(f"a string has the unknown escape \\{name}", at)
     return _ESCAPES[name]

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.check.history import History, Operation, broken
-from gostore.check.own import OwnModel
+from gostore.check.history import History, Operation, line_error
+from gostore.check.own import CustomModel
 
 ONE_CLIENT: Final = -1
 """The process id given to operations that name no process. Such operations must not overlap."""
@@ -28,7 +28,7 @@ class HistoryLine:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class HistoryReadOptions:
     """Options for interpreting a history that another tool recorded.
 
     With ``refused_cas``, a ``:fail`` of a ``:cas`` means that the register held a different value. By default it
@@ -39,7 +39,7 @@ class Reading:
 
     refused_cas: bool = False
     nil_unknown: bool = False
-    model: str | OwnModel | None = None
+    model: str | CustomModel | None = None
 
 
 def finish(history: History, operation: Operation, entry: HistoryLine, result: Any = None) -> None:
@@ -53,7 +53,7 @@ def finish(history: History, operation: Operation, entry: HistoryLine, result: A
             history.info(operation, time_s=entry.time_s)
 
 
-def by_process(
+def pair_completions(
     entries: Iterable[HistoryLine], name: str, begin: Callable[[HistoryLine], Operation]
 ) -> Iterator[tuple[Operation, HistoryLine | None]]:
     """Pair the invocations and completions of each process, and yield (operation, completion) in completion order.
@@ -69,10 +69,12 @@ def by_process(
                 expected = f"the return of process {entry.process}'s {kind} before it invokes anything else"
                 if entry.process == ONE_CLIENT:
                     expected = "the field process, because operations overlap"
-                raise broken(name, entry.line, expected, entry.text)
+                raise line_error(name, entry.line, expected, entry.text)
             running[entry.process] = begin(entry)
         elif entry.process not in running:
-            raise broken(name, entry.line, f"an invocation by process {entry.process} before this return", entry.text)
+            raise line_error(
+                name, entry.line, f"an invocation by process {entry.process} before this return", entry.text
+            )
         else:
             yield running.pop(entry.process), entry
     yield from ((operation, None) for operation in running.values())

@@ -11,22 +11,22 @@ from collections.abc import Callable
 
 from gostore.check.cycles import Edge, components, shortest_path
 from gostore.check.dependencies import real_time
-from gostore.check.models import Frozen
-from gostore.check.registers import Sources, show
-from gostore.check.replay import Order, sources_first
+from gostore.check.models import FrozenValue
+from gostore.check.registers import ReadsFrom, show
+from gostore.check.replay import Order, reads_from_order
 
 
-class Forced:
+class OrderConstraints:
     """The ordering constraints that every serial order of the transactions must satisfy, inferred to a fixed point.
 
     ``after`` holds the constraints. ``cycle`` is non-empty if they contradict each other. Sets of transactions are
     represented as bit masks.
     """
 
-    def __init__(self, found: Sources, *, strict: bool, spend: Callable[[int], None]) -> None:
+    def __init__(self, found: ReadsFrom, *, strict: bool, spend: Callable[[int], None]) -> None:
         self.found = found
         self._names = [txn.name for txn in found.txns]
-        self.after = sources_first(found)
+        self.after = reads_from_order(found)
         self.cycle: list[Edge] = []
         self._spend = spend
         if strict:
@@ -82,7 +82,7 @@ class Forced:
                 self._spend(1 + len(sources.txns) // 4096)
         return new > 0
 
-    def _add_later(self, reader: int, later: int, key: Frozen, writer: int | None) -> int:
+    def _add_later(self, reader: int, later: int, key: FrozenValue, writer: int | None) -> int:
         names = self._names
         new = 0
         while later:
@@ -95,7 +95,7 @@ class Forced:
             new += 1
         return new
 
-    def _add_earlier(self, writer: int, earlier: int, key: Frozen, reader: int) -> int:
+    def _add_earlier(self, writer: int, earlier: int, key: FrozenValue, reader: int) -> int:
         names = self._names
         new = 0
         while earlier:
@@ -116,7 +116,7 @@ class Forced:
         self.cycle = shortest_path(graph, inside, source, source, ("must",), needed="must") or []
 
 
-def search(found: Sources, after: Order, spend: Callable[[int], None]) -> bool:
+def search(found: ReadsFrom, after: Order, spend: Callable[[int], None]) -> bool:
     """Return whether a serial order exists, by an exhaustive search of the orders that satisfy ``after``.
 
     ``spend`` is called with the steps used, and may raise to abort the search.
@@ -128,7 +128,7 @@ def search(found: Sources, after: Order, spend: Callable[[int], None]) -> bool:
             before[target] |= 1 << source
     waiting = {version: sum(1 << number for number in readers) for version, readers in found.readers.items()}
     keys = sorted(found.writers, key=repr)
-    stack: list[tuple[int, dict[Frozen, int | None]]] = [(0, {})]
+    stack: list[tuple[int, dict[FrozenValue, int | None]]] = [(0, {})]
     visited: set[tuple[int, tuple[int | None, ...]]] = set()
     everything = (1 << count) - 1
     while stack:

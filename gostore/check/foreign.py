@@ -22,11 +22,11 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Any, Final
 
-from gostore.check.edn import Keyword, Reader, Symbol, Unreadable
-from gostore.check.entries import ONE_CLIENT, HistoryLine, Reading, by_process, finish
-from gostore.check.history import NOTES, History, Operation, broken
+from gostore.check.edn import EdnSyntaxError, Keyword, Reader, Symbol
+from gostore.check.entries import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.history import NOTES, History, Operation, line_error
 from gostore.check.lists import REGISTERS, transactions_history
-from gostore.check.own import OwnModel
+from gostore.check.own import CustomModel
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"
 MAP_LINE: Final = '{:process N, :type :invoke|:ok|:fail|:info, :f :get|:put|:append, :key "K", :value "V"}'
@@ -59,10 +59,10 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
         for form in reader.items():
             line = bisect_right(ends, reader.start - 1) + 1
             entries += _entry(form, line, name, str(form))
-    except Unreadable as error:
+    except EdnSyntaxError as error:
         line = bisect_right(ends, error.position - 1) + 1
         source_line = text[ends[line - 2] + 1 if line > 1 else 0 :].partition("\n")[0]
-        raise broken(name, line, f"an operation such as {MAP_LINE}; {error}", source_line) from None
+        raise line_error(name, line, f"an operation such as {MAP_LINE}; {error}", source_line) from None
     return entries
 
 
@@ -76,7 +76,7 @@ def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
     if isinstance(form, list) and 3 <= len(form) <= 4 and isinstance(form[1], Keyword):
         form = dict(zip(("process", "type", "f", "value"), form, strict=False))  # Knossos' short notation
     if not isinstance(form, dict):
-        raise broken(name, line, f"a map such as {MAP_LINE}", text)
+        raise line_error(name, line, f"a map such as {MAP_LINE}", text)
     fields = {str(key).removeprefix(":"): value for key, value in form.items()}
     process = fields.get("process")
     process = ONE_CLIENT if process is None else process
@@ -84,16 +84,16 @@ def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
         return []
     unknown = [field for field in fields if field not in _FIELDS and field not in NOTES]
     if unknown:
-        raise broken(
+        raise line_error(
             name, line, f"the fields {', '.join(_FIELDS)} (and notes such as time, index, error); "
             f"the field {unknown[0]!r} is unknown and could change the verdict: rename or remove it", text,
         )  # fmt: skip
     type_ = str(fields.get("type", "")).removeprefix(":")
     if type_ not in TYPES or not isinstance(process, int | str) or isinstance(process, bool):
-        raise broken(name, line, f"an operation such as {MAP_LINE}", text)
+        raise line_error(name, line, f"an operation such as {MAP_LINE}", text)
     f = str(fields.get("f") or "txn").removeprefix(":")
     if "f" not in fields and not isinstance(fields.get("value"), list):
-        raise broken(name, line, "the field f, the operation's name", text)
+        raise line_error(name, line, "the field f, the operation's name", text)
     time = fields.get("time")
     time_s = time / 1e9 if isinstance(time, int | float) and not isinstance(time, bool) else None
     return [HistoryLine(line, process, type_, f, fields.get("value"), fields.get("key"), time_s, text)]
@@ -126,7 +126,7 @@ def read_log(text: str, name: str) -> list[HistoryLine]:
         if parsed is None:
             other = _OTHER.match(stripped) is not None
             if stripped and not other and not foreign:  # another logger's message may continue with a stack trace
-                raise broken(name, number, LOG_LINE, line)
+                raise line_error(name, number, LOG_LINE, line)
             foreign = foreign or other
             continue
         foreign = False
@@ -134,10 +134,10 @@ def read_log(text: str, name: str) -> list[HistoryLine]:
             continue
         try:
             forms = list(Reader(parsed["rest"]).forms())
-        except Unreadable as error:
-            raise broken(name, number, f"{LOG_LINE}; {error}", line) from None
+        except EdnSyntaxError as error:
+            raise line_error(name, number, f"{LOG_LINE}; {error}", line) from None
         if not forms or not isinstance(forms[0], Keyword) or any(isinstance(form, Symbol) for form in forms[1:2]):
-            raise broken(name, number, LOG_LINE, line)
+            raise line_error(name, number, LOG_LINE, line)
         value = forms[1] if len(forms) > 1 else None
         entries.append(HistoryLine(number, int(parsed["process"]), parsed["type"], str(forms[0]), value, text=line))
     return entries
@@ -147,14 +147,14 @@ def read_log(text: str, name: str) -> list[HistoryLine]:
 
 
 def history_of(
-    entries: list[HistoryLine], name: str, expected: str, *, models: tuple[str, ...], reading: Reading
+    entries: list[HistoryLine], name: str, expected: str, *, models: tuple[str, ...], reading: HistoryReadOptions
 ) -> History:
     """Build a :class:`History` from parsed lines, inferring its model from ``models`` unless ``reading`` names one.
 
     Raises :class:`BadRequest` for a line that does not fit the model. ``name`` is the file name for that error, and
     ``expected`` describes a valid line.
     """
-    if isinstance(reading.model, OwnModel):
+    if isinstance(reading.model, CustomModel):
         return _own_history(entries, name, reading.model)
     model = reading.model or _model(entries, name, expected, models)
     if model in ("transactions", REGISTERS):
@@ -164,7 +164,7 @@ def history_of(
 
     def refuse(entry: HistoryLine, problem: str) -> None:
         if problem:
-            raise broken(name, entry.line, problem, entry.text)
+            raise line_error(name, entry.line, problem, entry.text)
 
     def begin(entry: HistoryLine) -> Operation:
         refuse(entry, _split_key(entry, None) if separate else "")
@@ -172,7 +172,7 @@ def history_of(
         argument = None if entry.f in _READS or model == "lock" else entry.value
         return history.invoke(entry.process, entry.f, entry.key, argument, time_s=entry.time_s)
 
-    for operation, entry in by_process(entries, name, begin):
+    for operation, entry in pair_completions(entries, name, begin):
         if entry is not None:
             refuse(entry, _split_key(entry, operation) if separate else "")
             if isinstance(entry.value, Keyword):
@@ -181,14 +181,14 @@ def history_of(
     return history
 
 
-def _own_history(entries: list[HistoryLine], name: str, model: OwnModel) -> History:
+def _own_history(entries: list[HistoryLine], name: str, model: CustomModel) -> History:
     """Build a history for a user-defined model. An invocation's value is the argument, and a return's the result."""
     history = History(model.name)
 
     def begin(entry: HistoryLine) -> Operation:
         return history.invoke(entry.process, entry.f, entry.key, entry.value, time_s=entry.time_s)
 
-    for operation, entry in by_process(entries, name, begin):
+    for operation, entry in pair_completions(entries, name, begin):
         if entry is not None:
             finish(history, operation, entry, entry.value)
     return history
@@ -205,7 +205,7 @@ def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[s
     first = entries[0].f
     family = next((_FAMILIES[m] for m in models if first in _FAMILIES[m]), ())
     odd = next((entry for entry in entries if entry.f not in family), entries[0])
-    raise broken(name, odd.line, expected, odd.text)
+    raise line_error(name, odd.line, expected, odd.text)
 
 
 def _reads_numbers(entries: list[HistoryLine], separate: bool) -> bool:
@@ -257,7 +257,7 @@ def _misfit(entry: HistoryLine, model: str) -> str:
     return ""
 
 
-def _finish(history: History, operation: Operation, entry: HistoryLine, model: str, reading: Reading) -> str:
+def _finish(history: History, operation: Operation, entry: HistoryLine, model: str, reading: HistoryReadOptions) -> str:
     kind, value, reads = entry.f, entry.value, entry.f in _READS
     if (operation.kind, operation.key) != (kind, entry.key):
         return f"the return of the operation that process {entry.process} invoked ({operation.kind})"

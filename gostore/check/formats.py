@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any, Final
 
 import gostore.check.objects  # noqa: F401 - adds its models
-from gostore.check.entries import Reading
+from gostore.check.entries import HistoryReadOptions
 from gostore.check.foreign import (
     LOG_LINE,
     MAP_LINE,
@@ -29,9 +29,9 @@ from gostore.check.foreign import (
     read_maps,
     read_objects,
 )
-from gostore.check.history import History, broken
+from gostore.check.history import History, line_error
 from gostore.check.models import MODELS
-from gostore.check.own import OwnModel
+from gostore.check.own import CustomModel
 from gostore.check.requests import MODEL as REQUESTS
 from gostore.check.transactions import MODEL as TRANSACTIONS
 from gostore.check.transactions import transaction_of
@@ -49,7 +49,7 @@ _MAP_MODELS: Final = ("key_value", *_LOG_MODELS)
 
 
 def _read_foreign(
-    lines: Iterable[str], name: str, reading: Reading, *, models: tuple[str, ...], expected: str
+    lines: Iterable[str], name: str, reading: HistoryReadOptions, *, models: tuple[str, ...], expected: str
 ) -> History:
     """Read a history that another tool wrote as EDN maps or as a text log. ``expected`` describes a valid line.
 
@@ -67,14 +67,14 @@ def _read_foreign(
     return history_of(entries, name, expected, models=models, reading=reading)
 
 
-def _read_gostore(lines: Iterable[str], name: str, reading: Reading) -> History:
+def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) -> History:
     """Read a history in GoStore's format and validate it against its model, or read other tools' JSON operations."""
     lines = list(lines)
     objects = _json_operations(lines)
     if objects is not None:
         return history_of(read_objects(objects, name), name, MAP_LINE, models=_MAP_MODELS, reading=reading)
     history = History.load(lines, name)
-    if history.model == REQUESTS or isinstance(reading.model, OwnModel):
+    if history.model == REQUESTS or isinstance(reading.model, CustomModel):
         return history
     if history.model != TRANSACTIONS and history.model not in MODELS:
         known = ", ".join([*MODELS, TRANSACTIONS])
@@ -135,7 +135,7 @@ def read_history(
     *,
     refused_cas: bool = False,
     nil_unknown: bool = False,
-    model: str | OwnModel | None = None,
+    model: str | CustomModel | None = None,
 ) -> History:
     """Read a history from the lines of a file in one of :data:`FORMATS`. ``auto`` detects the format.
 
@@ -154,7 +154,7 @@ def read_history(
         raise BadRequest(f"{name}: expected a history; the file is empty")
     if format == "auto":
         format = _format_of(texts[number - 1], name, number)
-    return FORMATS[format](texts, name, Reading(refused_cas, nil_unknown, model))
+    return FORMATS[format](texts, name, HistoryReadOptions(refused_cas, nil_unknown, model))
 
 
 def _without_comments(texts: list[str]) -> list[str]:
@@ -191,7 +191,7 @@ def _decoded(data: bytes, name: str) -> str:
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
         excerpt = repr(data.split(b"\n")[line - 1][:60])
-        raise broken(name, line, "text in UTF-8 (or UTF-16 with a byte-order mark)", excerpt) from None
+        raise line_error(name, line, "text in UTF-8 (or UTF-16 with a byte-order mark)", excerpt) from None
 
 
 def _format_of(first: str, name: str, number: int) -> str:
@@ -203,4 +203,4 @@ def _format_of(first: str, name: str, number: int) -> str:
     if is_log_line(text) or text.startswith(("INFO", "DEBUG", "WARN")) or text[:4].isdigit() or "jepsen.util" in text:
         return "jepsen"
     expected = f'the first line of a history: {{"gostore_history": 1, ...}}, {LOG_LINE}, or {MAP_LINE}'
-    raise broken(name, number, expected, first)
+    raise line_error(name, number, expected, first)

@@ -217,14 +217,14 @@ class History:
             case {"gostore_history": 1, "model": str(model)}:
                 history = cls(model)
             case {"gostore_history": int(other)} if other != FORMAT:
-                raise broken(name, start, f"a history of format {FORMAT}; this one has format {other}", first)
+                raise line_error(name, start, f"a history of format {FORMAT}; this one has format {other}", first)
             case _:
-                raise broken(name, start, '{"gostore_history": 1, "model": NAME}', first)
+                raise line_error(name, start, '{"gostore_history": 1, "model": NAME}', first)
         for number, line in numbered:
             try:
                 history._take(_parse(line))
             except BadRequest as error:
-                raise broken(name, number, error.message, line) from None
+                raise line_error(name, number, error.message, line) from None
         return history
 
     def _take(self, line: Any) -> None:
@@ -253,7 +253,7 @@ def error_text(error: BaseException) -> str:
     return f"{error!r:.200}"
 
 
-def broken(name: str, line: int, expected: str, found: str) -> BadRequest:
+def line_error(name: str, line: int, expected: str, found: str) -> BadRequest:
     """Return the error for an unreadable line of a history file, stating what was expected and what was found."""
     return BadRequest(f"{name}:{line}: expected {expected}; found {found.strip()[:120]!r}", file=name, line=line)
 

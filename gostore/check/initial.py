@@ -13,37 +13,37 @@ from enum import Enum
 from typing import Any, Final, Protocol, runtime_checkable
 
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import Call, Frozen, Model, freeze
+from gostore.check.models import Call, FrozenValue, Model, freeze
 from gostore.core.errors import BadRequest
 
 EMPTY: Final[tuple[Any, ...]] = (None, 0, "", False, 0.0, [], {})
 """The values that may be inferred as an initial value, because programs commonly use them for "nothing written"."""
 
 
-class _Chosen(Enum):
+class _InitialValueSource(Enum):
     """Sentinels for the ``initial`` argument: use the model's default, or infer the value from the history."""
 
     MODEL = "as the model says"
     HISTORY = "as the history shows"
 
 
-MODELS_OWN: Final = _Chosen.MODEL
-FROM_HISTORY: Final = _Chosen.HISTORY
+MODELS_OWN: Final = _InitialValueSource.MODEL
+FROM_HISTORY: Final = _InitialValueSource.HISTORY
 
 
 @runtime_checkable
-class Showing(Protocol):
+class ValueReportingModel(Protocol):
     """The interface of a model that reports which values a call observed and wrote, for inferring the initial value."""
 
-    def sees(self, call: Call) -> tuple[Frozen, ...]: ...
+    def sees(self, call: Call) -> tuple[FrozenValue, ...]: ...
 
-    def writes(self, call: Call) -> tuple[Frozen, ...]: ...
+    def writes(self, call: Call) -> tuple[FrozenValue, ...]: ...
 
 
 _EMPTY: Final = {freeze(value): value for value in EMPTY}
 
 
-def beginning(model: Model, value: Any) -> Model:
+def with_initial_value(model: Model, value: Any) -> Model:
     """Return a copy of the model with the initial value ``value``. Raises :class:`BadRequest` if unsupported."""
     starting = getattr(model, "starting", None)
     if starting is None:
@@ -51,17 +51,17 @@ def beginning(model: Model, value: Any) -> Model:
     return starting(value)  # type: ignore[no-any-return]
 
 
-def candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> list[tuple[Any, Model]]:
+def initial_candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> list[tuple[Any, Model]]:
     """Return (initial value, model starting with it) for each value that the history allows, most likely first.
 
     ``keys`` holds the operations of each key. :data:`MODELS_OWN` stands for the model's default.
     """
-    if not isinstance(model, Showing):
+    if not isinstance(model, ValueReportingModel):
         return [(MODELS_OWN, model)]
-    possible: dict[Frozen, None] = {}
+    possible: dict[FrozenValue, None] = {}
     for operations in keys:
         calls = [(o, model.call(o)) for o in operations if o.outcome is not Outcome.FAIL]
-        written: dict[Frozen, int] = {}
+        written: dict[FrozenValue, int] = {}
         overwritten = sys.maxsize
         for operation, call in calls:
             for value in model.writes(call):
@@ -79,5 +79,5 @@ def candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> list[tuple[
     return [(MODELS_OWN, model), *(_beginning(model, value) for value in possible if value != model.initial)]
 
 
-def _beginning(model: Model, value: Frozen) -> tuple[Any, Model]:
-    return (MODELS_OWN, model) if value == model.initial else (_EMPTY[value], beginning(model, _EMPTY[value]))
+def _beginning(model: Model, value: FrozenValue) -> tuple[Any, Model]:
+    return (MODELS_OWN, model) if value == model.initial else (_EMPTY[value], with_initial_value(model, _EMPTY[value]))

@@ -25,7 +25,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.models import Frozen, freeze, show_operation, show_value
+from gostore.check.models import FrozenValue, freeze, show_operation, show_value
 from gostore.core.events import Event
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ GAPS_MAX: Final = 100
 """The most descriptions of missing events that one monitor keeps."""
 
 
-class Holds(StrEnum):
+class InvariantVerdict(StrEnum):
     """The verdict on a set of invariants: they hold, one is violated, or it is unknown because events are missing."""
 
     FINE = "fine"
@@ -81,7 +81,7 @@ class Judgement:
     ``gaps`` describes missing events, which prevent the verdict "fine".
     """
 
-    verdict: Holds
+    verdict: InvariantVerdict
     violations: tuple[Violation, ...]
     gaps: tuple[str, ...]
     events: int
@@ -141,7 +141,13 @@ class Watch:
             self._gaps[reason] = None
 
     def judge(self) -> Judgement:
-        verdict = Holds.VIOLATED if self.violations else Holds.UNKNOWN if self._gaps else Holds.FINE
+        verdict = (
+            InvariantVerdict.VIOLATED
+            if self.violations
+            else InvariantVerdict.UNKNOWN
+            if self._gaps
+            else InvariantVerdict.FINE
+        )
         return Judgement(verdict, tuple(self.violations), tuple(self._gaps), self.events)
 
 
@@ -170,7 +176,7 @@ class _Agreement:
         return self.broken.format_map({**event.data, **values})
 
 
-class EpochsGrow:
+class EpochMonotonicity:
     """The invariant that the epoch of a node's membership view never decreases within one incarnation."""
 
     name = "epochs grow"
@@ -203,7 +209,7 @@ def standard_invariants() -> list[Invariant]:
             "equal members", ("member",), ("epoch", "member"), lambda event: event.data["state"],
             "epoch {epoch} made {member} {before} and {now}",
         ),
-        EpochsGrow(),
+        EpochMonotonicity(),
         _Agreement(  # the primary is the node that publishes the configuration of the generation
             "one primary per generation", ("shard_primary",), ("shard", "generation"), lambda event: event.node,
             "generation {generation} of shard {shard} has the primaries {before} and {now}",
@@ -246,7 +252,7 @@ def lost_writes(history: History, final: Mapping[Any, Any]) -> list[Violation]:
     take effect at any time. Only overwriting operations count: write, set, put and cas with their value, and delete
     with null. Arrays and maps are compared as JSON values, so they need not be hashable.
     """
-    keys: dict[Frozen, list[Operation]] = {}
+    keys: dict[FrozenValue, list[Operation]] = {}
     for operation in history:
         refused = operation.kind == "cas" and operation.result is False
         if operation.kind in _WRITES and operation.outcome is not Outcome.FAIL and not refused:

@@ -13,12 +13,12 @@ from enum import StrEnum
 from typing import Any, Final
 
 from gostore.check.counterexample import EXPLAIN_EACH, EXPLAIN_STEPS_MIN, Counterexample, explain
-from gostore.check.distinct import contradiction
+from gostore.check.distinct import find_contradiction
 from gostore.check.history import History, Operation
-from gostore.check.initial import FROM_HISTORY, MODELS_OWN, beginning, candidates
-from gostore.check.models import Frozen, Model, freeze, model_named, show_value
-from gostore.check.own import as_judge
-from gostore.check.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Found, Problem, Search
+from gostore.check.initial import FROM_HISTORY, MODELS_OWN, initial_candidates, with_initial_value
+from gostore.check.models import FrozenValue, Model, freeze, model_named, show_value
+from gostore.check.own import wrap_custom_model
+from gostore.check.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Problem, Search, SearchOutcome
 
 FIRST_STEPS: Final = 20_000
 """The budget of model steps per key in the first pass over all keys. Most violations are found with few steps."""
@@ -119,14 +119,14 @@ def check_linearizable(
     """
     if model is None:
         model = history.model if isinstance(history, History) else "register"
-    model = model_named(model) if isinstance(model, str) else as_judge(model)
-    keys: dict[Frozen, list[Operation]] = {}
+    model = model_named(model) if isinstance(model, str) else wrap_custom_model(model)
+    keys: dict[FrozenValue, list[Operation]] = {}
     for operation in history:
         keys.setdefault(freeze(operation.key), []).append(operation)
     if initial is FROM_HISTORY:
-        tried = candidates(model, keys.values())
+        tried = initial_candidates(model, keys.values())
     else:
-        tried = [(initial, model if initial is MODELS_OWN else beginning(model, initial))]
+        tried = [(initial, model if initial is MODELS_OWN else with_initial_value(model, initial))]
     results: list[Linearizability] = []
     for first, started_model in tried:
         verdicts = _check_keys(started_model, keys.values(), Budget(steps_max, memory_bytes_max))
@@ -174,14 +174,14 @@ def check_key(
     result = search.run([problem.start])
     steps = steps_before - budget.steps
     stuck = search.deepest
-    if result is Found.OUT_OF_BUDGET and (conflicting := contradiction(model, operations)) is not None:
-        result = Found.NONE if conflicting else Found.ORDER
+    if result is SearchOutcome.OUT_OF_BUDGET and (conflicting := find_contradiction(model, operations)) is not None:
+        result = SearchOutcome.NONE if conflicting else SearchOutcome.ORDER
         if conflicting:
             problem = Problem.of(model, sorted(conflicting, key=lambda operation: operation.invoked))
             stuck = len(problem.items) - 1
-    if result is Found.ORDER:
+    if result is SearchOutcome.ORDER:
         return KeyVerdict(key, Verdict.LINEARIZABLE, len(operations), steps)
-    if result is Found.OUT_OF_BUDGET:
+    if result is SearchOutcome.OUT_OF_BUDGET:
         return KeyVerdict(key, Verdict.UNKNOWN, len(operations), steps)
     effort = Budget(max(EXPLAIN_STEPS_MIN, EXPLAIN_EACH * steps) // share, budget.memory_bytes)
     counterexample = explain(key, problem, stuck, effort) if explained else None

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.check.edn import Keyword
-from gostore.check.entries import HistoryLine, Reading, by_process, finish
-from gostore.check.history import History, Operation, Outcome, broken
-from gostore.check.models import Frozen, freeze, show_value
+from gostore.check.entries import HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.history import History, Operation, Outcome, line_error
+from gostore.check.models import FrozenValue, freeze, show_value
 
 _EXPECTED: Final = "a transaction [[:append KEY VALUE] [:r KEY [VALUES ...]]] or [[:w KEY VALUE] [:r KEY VALUE]]"
 _KINDS: Final = {"append": "append", "r": "read", "read": "read", "w": "write", "write": "write"}
@@ -28,7 +28,7 @@ Step = Sequence[Any]
 """One micro-operation of a transaction: (kind, key, value), where the kind is append, read or write."""
 
 
-def transactions_history(entries: list[HistoryLine], name: str, reading: Reading) -> History:
+def transactions_history(entries: list[HistoryLine], name: str, reading: HistoryReadOptions) -> History:
     """Build a history from Elle-style transactions: model ``transactions`` for appends, ``registers`` for writes.
 
     Raises :class:`BadRequest` for a malformed transaction, or if the history mixes appends and writes.
@@ -36,7 +36,7 @@ def transactions_history(entries: list[HistoryLine], name: str, reading: Reading
     steps = [_steps(entry, name) for entry in entries]
     kinds = {step[0] for txn_steps in steps for step in txn_steps}
     if {"append", "write"} <= kinds:
-        raise broken(name, entries[0].line, "either appends to lists or writes of registers", "both")
+        raise line_error(name, entries[0].line, "either appends to lists or writes of registers", "both")
     history = History(REGISTERS if "write" in kinds else "transactions")
     of = {id(entry): txn_steps for entry, txn_steps in zip(entries, steps, strict=True)}
     transactions: list[tuple[Operation, list[Step]]] = []
@@ -44,7 +44,7 @@ def transactions_history(entries: list[HistoryLine], name: str, reading: Reading
     def begin(entry: HistoryLine) -> Operation:
         return history.invoke(entry.process, "txn", None, [list(s) for s in of[id(entry)]], time_s=entry.time_s)
 
-    pairs: Iterable[tuple[Operation, HistoryLine | None]] = by_process(entries, name, begin)
+    pairs: Iterable[tuple[Operation, HistoryLine | None]] = pair_completions(entries, name, begin)
     if all(entry.type != "invoke" for entry in entries):
         # The file has only completions. Their real-time order is unknown, so treat them all as concurrent.
         pairs = [(begin(entry), entry) for entry in entries]
@@ -59,7 +59,7 @@ def transactions_history(entries: list[HistoryLine], name: str, reading: Reading
             ]
             operation.result = observed if operation.known else None
     else:
-        _Lists(transactions).judge()
+        _ListVersions(transactions).judge()
         for operation in history:
             operation.argument = None
     return history
@@ -74,17 +74,17 @@ def _steps(entry: HistoryLine, name: str) -> list[Step]:
             case [str(kind), key, *rest] if kind.removeprefix(":") in _KINDS and len(rest) < 2:
                 steps.append((_KINDS[kind.removeprefix(":")], key, rest[0] if rest else None))
             case _:
-                raise broken(name, entry.line, _EXPECTED, entry.text)
+                raise line_error(name, entry.line, _EXPECTED, entry.text)
     return steps
 
 
 @dataclass(slots=True)
-class _Lists:
+class _ListVersions:
     """Derives the versions of list elements, and rewrites each result for :mod:`gostore.check.transactions`."""
 
     transactions: list[tuple[Operation, list[Step]]]
-    longest: dict[Frozen, list[Frozen]] = field(default_factory=dict)
-    writers: dict[tuple[Frozen, Frozen], Operation] = field(default_factory=dict)
+    longest: dict[FrozenValue, list[FrozenValue]] = field(default_factory=dict)
+    writers: dict[tuple[FrozenValue, FrozenValue], Operation] = field(default_factory=dict)
 
     def judge(self) -> None:
         for operation, steps in self.transactions:
@@ -99,23 +99,23 @@ class _Lists:
         for operation, steps in self.transactions:
             operation.result = self._result(operation, steps, versions)
 
-    def _append(self, operation: Operation, key: Frozen, value: Any) -> None:
+    def _append(self, operation: Operation, key: FrozenValue, value: Any) -> None:
         other = self.writers.setdefault((key, freeze(value)), operation)
         if other is not operation:
-            raise broken(
+            raise line_error(
                 "history", operation.id + 1, "every value to be appended to a key once",
                 f"{value!r} was appended to {key!r} by transactions {other.id} and {operation.id}",
             )  # fmt: skip
 
     def _result(
-        self, operation: Operation, steps: list[Step], versions: dict[Frozen, dict[Frozen, int]]
+        self, operation: Operation, steps: list[Step], versions: dict[FrozenValue, dict[FrozenValue, int]]
     ) -> dict[str, Any]:
         reads: dict[str, int] = {}
         writes: list[list[Any]] = []
         later: list[str] = []
         faults: list[list[str]] = []
-        first_reads: dict[Frozen, list[Frozen]] = {}
-        own: dict[Frozen, list[Frozen]] = {}
+        first_reads: dict[FrozenValue, list[FrozenValue]] = {}
+        own: dict[FrozenValue, list[FrozenValue]] = {}
         me = f"T{operation.id}"
         for kind, raw, value in steps:
             key, label = freeze(raw), show_value(raw).strip('"')
@@ -152,7 +152,7 @@ class _Lists:
                 faults.append(["G0", f"others appended between the appends of {me} to {show_value(key)}"])
         return {"reads": [[k, v] for k, v in reads.items()], "writes": writes, "later": later, "faults": faults}
 
-    def _faults(self, me: str, key: Frozen, label: str, items: list[Frozen]) -> list[list[str]]:
+    def _faults(self, me: str, key: FrozenValue, label: str, items: list[FrozenValue]) -> list[list[str]]:
         faults: list[list[str]] = []
         twice = [item for item, count in Counter(items).items() if count > 1]
         if twice:
@@ -170,6 +170,6 @@ class _Lists:
         return faults
 
 
-def _show(items: list[Frozen]) -> str:
+def _show(items: list[FrozenValue]) -> str:
     shown = " ".join(str(item) for item in items[-8:])
     return f"[{'... ' if len(items) > 8 else ''}{shown}]"

@@ -18,11 +18,11 @@ from gostore.core.errors import BadRequest
 State = Any
 """The state of a model. It must be hashable, and is compared by equality."""
 
-Frozen = Any
+FrozenValue = Any
 """The hashable form of a JSON value, as returned by :func:`freeze`."""
 
 
-class Refused:
+class RefusedType:
     """The type of :data:`REFUSED`, which a model returns if an operation's result is impossible in the given state."""
 
     __slots__ = ()
@@ -31,7 +31,7 @@ class Refused:
         return "REFUSED"
 
 
-REFUSED: Final = Refused()
+REFUSED: Final = RefusedType()
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,8 +44,8 @@ class Call:
     """
 
     kind: str
-    argument: Frozen
-    result: Frozen
+    argument: FrozenValue
+    result: FrozenValue
     known: bool
     reads: bool
     rank: int = 0
@@ -61,7 +61,7 @@ class Model(Protocol):
         """Convert an operation to a :class:`Call`. Raises :class:`BadRequest` if the object has no such operation."""
         ...
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         """Return the state after ``call``, or :data:`REFUSED` if the call's result is impossible in ``state``.
 
         A call with ``reads`` never changes the object, but it may refine the state, which represents what is *known*
@@ -74,7 +74,7 @@ class Model(Protocol):
         ...
 
 
-def freeze(value: Any) -> Frozen:
+def freeze(value: Any) -> FrozenValue:
     """Return a hashable form of a JSON value or bytes. Two forms are equal only if the JSON values are equal.
 
     Raises :class:`BadRequest` for a value of any other type.
@@ -92,7 +92,7 @@ def freeze(value: Any) -> Frozen:
     raise BadRequest(f"{value!r:.100} is a {type(value).__name__}; a history holds JSON values and bytes")
 
 
-def thaw(frozen: Frozen) -> Any:
+def thaw(frozen: FrozenValue) -> Any:
     """Convert a value that :func:`freeze` returned back to the JSON value."""
     if not isinstance(frozen, tuple):
         return frozen
@@ -104,14 +104,14 @@ def thaw(frozen: Frozen) -> Any:
     return float(rest[0]) if kind == "float" else rest[0]
 
 
-def expected(operation: Operation, what: str) -> BadRequest:
+def operation_error(operation: Operation, what: str) -> BadRequest:
     return BadRequest(
         f"operation {operation.id} of process {operation.process}: {operation.kind} "
         f"{operation.argument!r:.60} -> {operation.result!r:.60}; expected {what}"
     )
 
 
-class Base:
+class BuiltinModel:
     """Base class of the built-in models. It freezes arguments and results, and ignores results of unknown outcome."""
 
     name = ""
@@ -150,7 +150,7 @@ class Base:
         return show_value(thaw(state))
 
 
-class Register(Base):
+class Register(BuiltinModel):
     """The model of a compare-and-set register that starts as null.
 
     Its operations are ``read`` -> value, ``write`` value, and ``cas`` [expected, new] -> true or false.
@@ -168,19 +168,19 @@ class Register(Base):
                 return known and operation.result is False
             case "cas", [_, _], _ if not known:
                 return False
-        raise expected(operation, "read, write VALUE, or cas [EXPECTED, NEW] with the result true or false")
+        raise operation_error(operation, "read, write VALUE, or cas [EXPECTED, NEW] with the result true or false")
 
-    def sees(self, call: Call) -> tuple[Frozen, ...]:
+    def sees(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the value that this call proves the register held, as a 1-tuple, or an empty tuple."""
         if call.kind == "cas" and call.known and not call.reads:
             return (call.argument[1],)
         return (call.result,) if call.kind == "read" and call.known else ()
 
-    def writes(self, call: Call) -> tuple[Frozen, ...]:
+    def writes(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the value that this call may write, as a 1-tuple, or an empty tuple for a read-only call."""
         return () if call.reads else (call.argument if call.kind == "write" else call.argument[2],)
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "read":
             return state if not call.known or call.result == state else REFUSED
         if call.kind == "write":
@@ -193,7 +193,7 @@ class Register(Base):
         return new if state == old else REFUSED
 
 
-class KeyValueText(Base):
+class KeyValueText(BuiltinModel):
     """The model of an appendable string that starts empty: ``get`` -> value, ``put`` value, and ``append`` string."""
 
     name = "key_value"
@@ -207,17 +207,17 @@ class KeyValueText(Base):
                 return False
             case "append", str():
                 return False
-        raise expected(operation, "get -> VALUE, put VALUE or append TEXT")
+        raise operation_error(operation, "get -> VALUE, put VALUE or append TEXT")
 
-    def sees(self, call: Call) -> tuple[Frozen, ...]:
+    def sees(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the value that this call proves the key held, as a 1-tuple, or an empty tuple."""
         return (call.result,) if call.kind == "get" and call.known else ()
 
-    def writes(self, call: Call) -> tuple[Frozen, ...]:
+    def writes(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the string that this call puts or appends, as a 1-tuple, or an empty tuple for a read."""
         return () if call.reads else (call.argument,)
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "get":
             return state if not call.known or call.result == state else REFUSED
         if call.kind == "put":
@@ -230,7 +230,7 @@ class KeyValueText(Base):
 UNKNOWN_VERSION: Final = -1
 
 
-class StoredObject(Base):
+class StoredObject(BuiltinModel):
     """The model of a versioned object in GoStore's database, which is initially absent.
 
     Its operations are ``set`` value -> version, ``delete`` -> version, and ``get`` -> [value, version]. Versions only
@@ -252,7 +252,7 @@ class StoredObject(Base):
                 return True
             case (("set" | "delete"), int() | None):
                 return False
-        raise expected(operation, "get -> [VALUE, VERSION], set VALUE -> VERSION or delete -> VERSION")
+        raise operation_error(operation, "get -> [VALUE, VERSION], set VALUE -> VERSION or delete -> VERSION")
 
     def _rank(self, operation: Operation) -> int:
         """Return a rank that orders the write of a version before its reads, and those before any higher version."""
@@ -261,7 +261,7 @@ class StoredObject(Base):
             return 2 * version + 1 if version else 0
         return 2 * (operation.result or 0)
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         value, version, floor = state
         if call.kind != "get":
             written = call.result or 0

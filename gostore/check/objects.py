@@ -12,7 +12,19 @@ from dataclasses import replace
 from typing import Any, Final, Self
 
 from gostore.check.history import Operation
-from gostore.check.models import MODELS, REFUSED, Base, Call, Frozen, Refused, State, expected, freeze, show_value, thaw
+from gostore.check.models import (
+    MODELS,
+    REFUSED,
+    BuiltinModel,
+    Call,
+    FrozenValue,
+    RefusedType,
+    State,
+    freeze,
+    operation_error,
+    show_value,
+    thaw,
+)
 from gostore.core.errors import BadRequest
 
 ACQUIRE: Final = ("acquire", "enter", "lock")
@@ -34,7 +46,7 @@ def first_items(model: str, value: Any) -> Iterable[Any]:
     raise BadRequest(f"a {model} begins with a list of values, such as initial=[1, 2], not with {value!r:.60}")
 
 
-class Lock(Base):
+class Lock(BuiltinModel):
     """The model of a mutual-exclusion lock: ``acquire`` (``enter``, ``lock``) and ``release`` (``leave``, ``unlock``).
 
     The state is the client that holds the lock. That name only serves explanations, because any client may release it.
@@ -52,10 +64,10 @@ class Lock(Base):
 
     def _check(self, operation: Operation, known: bool) -> bool:
         if operation.kind not in (*ACQUIRE, *RELEASE):
-            raise expected(operation, "acquire or release")
+            raise operation_error(operation, "acquire or release")
         return _refused(operation, known)
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         if call.reads:
             return state
         if call.kind == "acquire":
@@ -66,7 +78,7 @@ class Lock(Base):
         return "free" if state is None else f"held by {state}"
 
 
-class Queue(Base):
+class Queue(BuiltinModel):
     """The model of a FIFO queue: ``enqueue`` value and ``dequeue`` -> value.
 
     ``dequeue`` returns None if the queue is empty, or if its first item is None.
@@ -87,12 +99,12 @@ class Queue(Base):
 
     def _check(self, operation: Operation, known: bool) -> bool:
         if operation.kind not in ("enqueue", "dequeue"):
-            raise expected(operation, "enqueue VALUE or dequeue -> VALUE")
+            raise operation_error(operation, "enqueue VALUE or dequeue -> VALUE")
         if operation.kind == "enqueue":
             return _refused(operation, known)
         return known and operation.result is None and not self.holds_none
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "enqueue":
             return state if call.reads else (*state, call.argument)
         if not call.known:
@@ -105,7 +117,7 @@ class Queue(Base):
         return f"[{', '.join(show_value(thaw(item)) for item in state)}]"
 
 
-class Set(Base):
+class Set(BuiltinModel):
     """The model of a set.
 
     Its operations are ``add`` value, ``remove`` value, ``read`` -> all values in any order, and ``contains`` value ->
@@ -134,9 +146,9 @@ class Set(Base):
                 return True
             case (("read" | "contains"), _) if not known:
                 return True
-        raise expected(operation, "add VALUE, remove VALUE, read -> [VALUES] or contains VALUE -> true or false")
+        raise operation_error(operation, "add VALUE, remove VALUE, read -> [VALUES] or contains VALUE -> true or false")
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "add":
             return state | {call.argument}
         if call.kind == "remove":
@@ -148,7 +160,7 @@ class Set(Base):
         return f"{{{', '.join(sorted(show_value(thaw(item)) for item in state))}}}"
 
 
-class Log(Base):
+class Log(BuiltinModel):
     """The model of an append-only log: ``append`` value -> its index or None, and ``read`` -> all values in order.
 
     Indices may start at 0 or 1. The first append that returns an index determines which.
@@ -171,9 +183,9 @@ class Log(Base):
                 return True
             case _ if not known and operation.kind in ("append", "read"):
                 return operation.kind == "read"
-        raise expected(operation, "append VALUE -> INDEX or read -> [VALUES]")
+        raise operation_error(operation, "append VALUE -> INDEX or read -> [VALUES]")
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         base, items = state
         if call.kind == "read":
             return state if not call.known or call.result == ("array", *items) else REFUSED
@@ -190,7 +202,7 @@ class Log(Base):
         return f"[{', '.join(show_value(thaw(item)) for item in state[1])}]"
 
 
-class Counter(Base):
+class Counter(BuiltinModel):
     """The model of an integer counter that starts at 0.
 
     Its operations are ``add`` amount (default 1) -> the new value or None, and ``read`` -> value.
@@ -215,9 +227,9 @@ class Counter(Base):
                 return True
             case "read", _, _ if not known:
                 return True
-        raise expected(operation, "add AMOUNT -> VALUE or nothing, or read -> VALUE")
+        raise operation_error(operation, "add AMOUNT -> VALUE or nothing, or read -> VALUE")
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "read":
             return state if not call.known or call.result == state else REFUSED
         if call.reads:
@@ -226,7 +238,7 @@ class Counter(Base):
         return after if call.result in (None, after) else REFUSED
 
 
-class Registers(Base):
+class Registers(BuiltinModel):
     """The model of atomic transactions over many registers: ``txn`` [["read", key, value], ["write", key, value], ...].
 
     The state holds the values of the registers that have been written.
@@ -234,7 +246,7 @@ class Registers(Base):
 
     name = "registers"
     initial: State = frozenset()
-    first: Frozen = None
+    first: FrozenValue = None
     """The initial value of every register, which it holds until it is written."""
 
     def starting(self, value: Any) -> Self:
@@ -253,9 +265,9 @@ class Registers(Base):
         steps: Any = operation.result if known else operation.argument
         if isinstance(steps, list) and all(len(step) == 3 and step[0] in ("read", "write") for step in steps):
             return False
-        raise expected(operation, 'txn [["read", KEY, VALUE], ["write", KEY, VALUE]]')
+        raise operation_error(operation, 'txn [["read", KEY, VALUE], ["write", KEY, VALUE]]')
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         held = dict(state)
         for kind, key, value in call.argument:
             if kind == "write":

@@ -27,14 +27,14 @@ from copy import copy, deepcopy
 from typing import Any, Final, Self
 
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import REFUSED, Call, Model, Refused, State, freeze, show_operation, show_value
+from gostore.check.models import REFUSED, Call, Model, RefusedType, State, freeze, show_operation, show_value
 from gostore.core.errors import BadRequest
 
 REMEMBERED_MAX: Final = 100_000
 """The size limit of the cache of ``step`` results. A search applies the same operation to the same state many times."""
 
 
-class _Copied:
+class _HashableState:
     """A hashable wrapper for a mutable state of a user-defined model. It compares states by content."""
 
     __slots__ = ("content", "value")
@@ -44,7 +44,7 @@ class _Copied:
         self.content = _content(value)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, _Copied) and self.content == other.content
+        return isinstance(other, _HashableState) and self.content == other.content
 
     def __hash__(self) -> int:
         return hash(self.content)
@@ -69,20 +69,20 @@ def _by_identity(value: Any) -> bool:
 
 
 def _kept(state: Any) -> State:
-    """Return the state in a form that hashes by content, wrapping it in :class:`_Copied` if necessary."""
+    """Return the state in a form that hashes by content, wrapping it in :class:`_HashableState` if necessary."""
     try:
         hash(state)
     except TypeError:
-        return _Copied(state)
-    return _Copied(state) if _by_identity(state) else state
+        return _HashableState(state)
+    return _HashableState(state) if _by_identity(state) else state
 
 
-def is_own(model: Any) -> bool:
+def is_custom_model(model: Any) -> bool:
     """Return whether ``model`` is a user-defined model: a class or object with ``step`` that is not built in."""
     return callable(getattr(model, "step", None)) and not hasattr(model, "call")
 
 
-class OwnModel:
+class CustomModel:
     """Adapts a user's class with a ``step`` method to the :class:`~gostore.check.models.Model` interface."""
 
     def __init__(self, given: Any) -> None:
@@ -98,7 +98,7 @@ class OwnModel:
         reads = getattr(self._model, "reads", ())
         self._reads = frozenset((reads,) if isinstance(reads, str) else reads)
         self._operations: dict[Call, Operation] = {}
-        self._steps: dict[tuple[State, Call], State | Refused] = {}
+        self._steps: dict[tuple[State, Call], State | RefusedType] = {}
 
     def starting(self, value: Any) -> Self:
         """Return a copy of the model with the initial state ``value``."""
@@ -115,7 +115,7 @@ class OwnModel:
         self._operations.setdefault(call, operation)
         return call
 
-    def step(self, state: State, call: Call) -> State | Refused:
+    def step(self, state: State, call: Call) -> State | RefusedType:
         """Return the cached or computed result of the user's ``step``. Raises :class:`BadRequest` if that raises."""
         after = self._steps.get((state, call))
         if after is None:
@@ -125,9 +125,9 @@ class OwnModel:
             self._steps[state, call] = after
         return after
 
-    def _step(self, state: State, call: Call) -> State | Refused:
+    def _step(self, state: State, call: Call) -> State | RefusedType:
         operation = self._operations[call]
-        value = deepcopy(state.value) if isinstance(state, _Copied) else state
+        value = deepcopy(state.value) if isinstance(state, _HashableState) else state
         try:
             after = self._model.step(value, operation)
         except Exception as error:
@@ -139,9 +139,9 @@ class OwnModel:
 
     def show(self, state: State) -> str:
         """Return a readable description of a state."""
-        return show_value(state.value if isinstance(state, _Copied) else state)
+        return show_value(state.value if isinstance(state, _HashableState) else state)
 
 
-def as_judge(model: Any) -> Model:
-    """Wrap a user-defined model in :class:`OwnModel`. Return any other argument unchanged."""
-    return OwnModel(model) if is_own(model) else model
+def wrap_custom_model(model: Any) -> Model:
+    """Wrap a user-defined model in :class:`CustomModel`. Return any other argument unchanged."""
+    return CustomModel(model) if is_custom_model(model) else model

@@ -18,7 +18,7 @@ from typing import Final
 from gostore.check.cycles import Edge
 from gostore.check.dependencies import Dependencies, real_time
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import Frozen, freeze, show_value, thaw
+from gostore.check.models import FrozenValue, freeze, show_value, thaw
 
 SUCCESSORS_MAX: Final = 100
 """The most anti-dependency edges that are added for one read. A higher limit can give shorter cycles.
@@ -28,7 +28,7 @@ The omitted edges are not lost: :mod:`gostore.check.forced` derives them all.
 
 NEVER: Final = sys.maxsize
 
-Place = tuple[Frozen, Frozen]
+RegisterValue = tuple[FrozenValue, FrozenValue]
 """A value in a particular register: (register, value)."""
 
 
@@ -40,9 +40,9 @@ class Txn:
     outcome: Outcome
     invoked: int
     returned: int | None
-    reads: dict[Frozen, Frozen] = field(default_factory=dict)
-    writes: dict[Frozen, Frozen] = field(default_factory=dict)
-    passing: set[Place] = field(default_factory=set)
+    reads: dict[FrozenValue, FrozenValue] = field(default_factory=dict)
+    writes: dict[FrozenValue, FrozenValue] = field(default_factory=dict)
+    passing: set[RegisterValue] = field(default_factory=set)
     """The intermediate writes, as (register, value), that this transaction overwrote itself."""
     faults: list[tuple[str, str]] = field(default_factory=list)
 
@@ -67,38 +67,38 @@ def txn_of(operation: Operation) -> Txn:
     return txn
 
 
-def show(frozen: Frozen) -> str:
+def show(frozen: FrozenValue) -> str:
     """Format a frozen register name or value for a message."""
     return show_value(thaw(frozen))
 
 
 @dataclass(slots=True)
-class Sources:
+class ReadsFrom:
     """The reads-from relation of a history: the transaction that wrote each value that was read.
 
     ``txns`` holds the transactions that are known to have committed. The other fields refer to them by index.
     """
 
     txns: list[Txn]
-    initial: Frozen
+    initial: FrozenValue
     anomalies: list[tuple[str, str]] = field(default_factory=list)
-    source: dict[tuple[int, Frozen], int | None] = field(default_factory=dict)
+    source: dict[tuple[int, FrozenValue], int | None] = field(default_factory=dict)
     """Maps (reader, register) to the writer of the value that was read, or to None for the initial value."""
     exact: bool = True
     """Whether every value that was read has exactly one possible writer."""
-    readers: dict[tuple[Frozen, int | None], list[int]] = field(default_factory=lambda: defaultdict(list))
-    writers: dict[Frozen, list[int]] = field(default_factory=lambda: defaultdict(list))
+    readers: dict[tuple[FrozenValue, int | None], list[int]] = field(default_factory=lambda: defaultdict(list))
+    writers: dict[FrozenValue, list[int]] = field(default_factory=lambda: defaultdict(list))
 
 
-def sources(txns: Sequence[Txn], initial: Frozen) -> Sources:
+def find_reads_from(txns: Sequence[Txn], initial: FrozenValue) -> ReadsFrom:
     """Find the writer of every value that was read, and the anomalies that show without ordering the transactions."""
-    written: dict[Place, list[Txn]] = defaultdict(list)
+    written: dict[RegisterValue, list[Txn]] = defaultdict(list)
     for txn in txns:
         for write in (*txn.writes.items(), *txn.passing):
             written[write].append(txn)
     happened = {txn: None for txn in txns if txn.outcome is Outcome.OK}
-    result = Sources([], initial)
-    reads: list[tuple[Txn, Frozen, Txn | None]] = []
+    result = ReadsFrom([], initial)
+    reads: list[tuple[Txn, FrozenValue, Txn | None]] = []
     for txn in list(happened):
         result.anomalies += txn.faults
         for key, value in txn.reads.items():
@@ -116,7 +116,7 @@ def sources(txns: Sequence[Txn], initial: Frozen) -> Sources:
     return result
 
 
-def _index_reads(reads_from: Sources, txns: list[Txn], reads: Sequence[tuple[Txn, Frozen, Txn | None]]) -> None:
+def _index_reads(reads_from: ReadsFrom, txns: list[Txn], reads: Sequence[tuple[Txn, FrozenValue, Txn | None]]) -> None:
     """Fill ``reads_from`` with the committed transactions, and with the writer of each read by transaction index."""
     reads_from.txns = txns
     numbers = {txn: number for number, txn in enumerate(txns)}
@@ -129,7 +129,7 @@ def _index_reads(reads_from: Sources, txns: list[Txn], reads: Sequence[tuple[Txn
             reads_from.writers[key].append(number)
 
 
-def _read_anomaly(txn: Txn, key: Frozen, value: Frozen, writers: Sequence[Txn]) -> tuple[str, str]:
+def _read_anomaly(txn: Txn, key: FrozenValue, value: FrozenValue, writers: Sequence[Txn]) -> tuple[str, str]:
     """Return (name, description) of the anomaly of a read whose value is not the final write of another transaction."""
     text = f"{txn.name} read {show(value)} from {show(key)}"
     if txn in writers:
@@ -145,7 +145,7 @@ def _read_anomaly(txn: Txn, key: Frozen, value: Frozen, writers: Sequence[Txn]) 
 # known dependencies
 
 
-def known_order(found: Sources, *, strict: bool) -> Dependencies:
+def known_order(found: ReadsFrom, *, strict: bool) -> Dependencies:
     """Build the graph of the dependencies that hold for every order of the writes. Its cycles are named anomalies."""
     graph = Dependencies([txn.name for txn in found.txns], anomalies=list(found.anomalies))
     names = graph.names
@@ -186,7 +186,7 @@ def known_order(found: Sources, *, strict: bool) -> Dependencies:
     return graph
 
 
-def _stale_reads(reads_from: Sources) -> Iterator[tuple[int, int, Frozen]]:
+def _stale_reads(reads_from: ReadsFrom) -> Iterator[tuple[int, int, FrozenValue]]:
     """Yield (reader, writer, register) where real time proves that the reader saw an older value than the writer's.
 
     That is the case if the writer was invoked after the write that the reader saw had returned.
@@ -195,17 +195,17 @@ def _stale_reads(reads_from: Sources) -> Iterator[tuple[int, int, Frozen]]:
         later = sorted(writers, key=lambda number: reads_from.txns[number].invoked)
         begins = [reads_from.txns[number].invoked for number in later]
         for writer in (None, *writers):
-            end = -1 if writer is None else ended(reads_from.txns[writer])
+            end = -1 if writer is None else return_position(reads_from.txns[writer])
             first = NEVER
             for number in later[bisect_right(begins, end) :]:
                 if reads_from.txns[number].invoked > first:
                     break
-                first = min(first, ended(reads_from.txns[number]))
+                first = min(first, return_position(reads_from.txns[number]))
                 for reader in reads_from.readers.get((key, writer), ()):
                     if reader != number:
                         yield reader, number, key
 
 
-def ended(txn: Txn) -> int:
+def return_position(txn: Txn) -> int:
     """Return the history position at which the transaction returned, or :data:`NEVER` if it did not."""
     return NEVER if txn.returned is None else txn.returned

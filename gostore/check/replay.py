@@ -27,8 +27,8 @@ from collections.abc import Callable
 from typing import Final
 
 from gostore.check.dependencies import real_time
-from gostore.check.models import Frozen
-from gostore.check.registers import Sources, ended, show
+from gostore.check.models import FrozenValue
+from gostore.check.registers import ReadsFrom, return_position, show
 
 NOTHING_BUSY: Final = object()
 
@@ -36,7 +36,7 @@ Order = list[dict[int, str]]
 """Ordering constraints: for each transaction index, the transactions that must follow it, each with the reason."""
 
 
-def sources_first(found: Sources) -> Order:
+def reads_from_order(found: ReadsFrom) -> Order:
     """Return the ordering constraints that put every writer before the transactions that read from it."""
     after: Order = [{} for _ in found.txns]
     for (key, writer), readers in found.readers.items():
@@ -46,16 +46,18 @@ def sources_first(found: Sources) -> Order:
     return after
 
 
-def by_time(found: Sources) -> Order:
-    """Return the constraints of :func:`sources_first` plus real-time order, and the write order that time implies."""
-    after = sources_first(found)
+def real_time_order(found: ReadsFrom) -> Order:
+    """Return the constraints of :func:`reads_from_order` plus real-time order, and the write order that time
+    implies.
+    """
+    after = reads_from_order(found)
     for source, target in real_time(found.txns):
         after[source].setdefault(target, "")
     for key, writers in found.writers.items():
         groups = []
         for writer in writers:
             group = [writer, *found.readers.get((key, writer), ())]
-            first = min(ended(found.txns[number]) for number in group)
+            first = min(return_position(found.txns[number]) for number in group)
             groups.append((first, max(found.txns[number].invoked for number in group), writer))
         groups.sort()
         for index, (_, last, writer) in enumerate(groups):
@@ -66,13 +68,13 @@ def by_time(found: Sources) -> Order:
     return after
 
 
-class Replay:
+class GreedyOrderSearch:
     """One attempt to find a serial order by greedy execution with backtracking.
 
     ``after`` lists, for each transaction, those that must follow it. ``spend`` is called with the steps used.
     """
 
-    def __init__(self, found: Sources, after: Order, spend: Callable[[int], None]) -> None:
+    def __init__(self, found: ReadsFrom, after: Order, spend: Callable[[int], None]) -> None:
         self._sources = found
         self._after = [set(targets) for targets in after]
         self._before: list[set[int]] = [set() for _ in after]
@@ -84,16 +86,16 @@ class Replay:
         """For each transaction, the number of its required predecessors that have not been executed yet."""
         self._unread = {version: len(readers) for version, readers in found.readers.items()}
         """For each (register, writer), the number of transactions that have yet to read that value."""
-        self._writer: dict[Frozen, int | None] = {}
+        self._writer: dict[FrozenValue, int | None] = {}
         """For each register, the transaction that wrote its current value."""
-        self._executed: list[tuple[int, dict[Frozen, int | None]]] = []
+        self._executed: list[tuple[int, dict[FrozenValue, int | None]]] = []
         """The executed transactions in order, each with the previous writers of its registers, for undoing it."""
         self._position: dict[int, int] = {}
         """Maps each executed transaction to its index in the execution order."""
         self._ready: list[tuple[int, int]] = []
         """A heap of the transactions that are ready to execute: read-only ones first, then by return position."""
         self._in_ready = bytearray(len(after))
-        self._blocked: dict[Frozen, list[tuple[int, int]]] = defaultdict(list)
+        self._blocked: dict[FrozenValue, list[tuple[int, int]]] = defaultdict(list)
         """For each register, the transactions that wait to overwrite it until its current value has been read."""
         self._learned: list[tuple[int, int]] = []
         """The learned constraints, as pairs in which the first transaction must precede the second."""
@@ -122,9 +124,9 @@ class Replay:
 
     def _entry(self, number: int) -> tuple[int, int]:
         txn = self._sources.txns[number]
-        return (ended(txn) if txn.writes else -1, number)
+        return (return_position(txn) if txn.writes else -1, number)
 
-    def _busy(self, number: int) -> Frozen:
+    def _busy(self, number: int) -> FrozenValue:
         """Return a register that this transaction writes and others have yet to read, or :data:`NOTHING_BUSY`."""
         for key in self._sources.txns[number].writes:
             value = self._writer.get(key)
@@ -157,7 +159,7 @@ class Replay:
             if (number, key) in self._sources.source:
                 self._unread[key, self._sources.source[number, key]] += change
 
-    def _release(self, key: Frozen) -> None:
+    def _release(self, key: FrozenValue) -> None:
         """Requeue the transactions that a read or write of this register may have unblocked."""
         value = self._writer.get(key)
         if self._unread.get((key, value), 0) == 1:  # the last reader may be the one that replaces the value
@@ -165,7 +167,7 @@ class Replay:
                 self._push(reader)
         self._wake(key)
 
-    def _wake(self, key: Frozen) -> None:
+    def _wake(self, key: FrozenValue) -> None:
         """Requeue the next transaction that waits to write the register, if its current value has no readers left."""
         if not self._unread.get((key, self._writer.get(key)), 0):
             while self._blocked[key]:
@@ -231,7 +233,7 @@ class Replay:
 
     def _take_back(self, position: int) -> None:
         undone = []
-        keys: dict[Frozen, None] = {}
+        keys: dict[FrozenValue, None] = {}
         while len(self._executed) > position:
             number, replaced = self._executed.pop()
             undone.append(number)

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from gostore.check.history import History, Operation
-from gostore.check.own import OwnModel
+from gostore.check.own import CustomModel
 from gostore.core.errors import BadRequest
 
 MODEL: Final = "requests"
@@ -42,7 +42,7 @@ _ARGUMENTS: Final = {"write": 1, "cas": 2, "put": 1, "append": 1, "add": 1, "rem
 _KEYED: Final = ("register", "key_value", "lock")
 
 
-def as_model(history: History, model: str | OwnModel, kinds: Mapping[str, str | None] | None = None) -> History:
+def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str | None] | None = None) -> History:
     """Convert a history of requests into a history of ``model``'s operations. Return any other history unchanged.
 
     ``kinds`` maps additional request names to operations, such as ``{"grab": "acquire"}``. Mapping a name to None omits
@@ -50,7 +50,7 @@ def as_model(history: History, model: str | OwnModel, kinds: Mapping[str, str | 
     """
     if history.model != MODEL:
         return history
-    if isinstance(model, OwnModel):
+    if isinstance(model, CustomModel):
         return _for_own(history, model, kinds or {})
     if model not in NAMES:
         raise BadRequest(f"requests cannot be checked against {model!r}; the models are {', '.join(NAMES)}")
@@ -69,7 +69,7 @@ def as_model(history: History, model: str | OwnModel, kinds: Mapping[str, str | 
     return converted
 
 
-def _for_own(history: History, model: OwnModel, kinds: Mapping[str, str | None]) -> History:
+def _for_own(history: History, model: CustomModel, kinds: Mapping[str, str | None]) -> History:
     """Convert requests for a user-defined model. A single argument is passed as it is, and several as a list."""
     converted = History(model.name)
     for operation in history:

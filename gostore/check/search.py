@@ -42,7 +42,7 @@ from itertools import accumulate
 from typing import Final
 
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import REFUSED, Base, Call, Model, State
+from gostore.check.models import REFUSED, BuiltinModel, Call, Model, State
 
 STEPS_MAX: Final = 2_000_000
 """The default budget of model steps per key. A million take about two seconds. Beyond it the verdict is "unknown"."""
@@ -100,7 +100,7 @@ class OpenClass:
     invoked: tuple[int, ...]
 
 
-class Found(Enum):
+class SearchOutcome(Enum):
     """The result of a search: a linearization exists, none exists, or the budget ran out."""
 
     ORDER = "an order exists"
@@ -125,7 +125,7 @@ class Problem:
 
         Raises :class:`BadRequest` for an operation that the model lacks.
         """
-        model = model.fitted(operations) if isinstance(model, Base) else model
+        model = model.fitted(operations) if isinstance(model, BuiltinModel) else model
         items: list[Item] = []
         unknown: list[Operation] = []
         for operation in operations:
@@ -187,7 +187,7 @@ class Search:
             self._budget.memory_bytes -= 100 + 8 * len(window)
         return window
 
-    def run(self, starts: Sequence[Configuration]) -> Found:
+    def run(self, starts: Sequence[Configuration]) -> SearchOutcome:
         stack = [start for start in reversed(starts) if self._new(start)]
         while stack:
             configuration = self._place_reads(*stack.pop())
@@ -197,11 +197,11 @@ class Search:
                 self.ends.append(configuration)
                 if self.every:
                     continue
-                return Found.ORDER
+                return SearchOutcome.ORDER
             if self._budget.steps <= 0 or self._budget.memory_bytes <= 0:
-                return Found.OUT_OF_BUDGET
+                return SearchOutcome.OUT_OF_BUDGET
             stack.extend(successor for successor in reversed(self._successors(configuration)) if self._new(successor))
-        return Found.ORDER if self.ends else Found.NONE
+        return SearchOutcome.ORDER if self.ends else SearchOutcome.NONE
 
     def _new(self, configuration: Configuration) -> bool:
         """Mark the configuration as visited and return True, unless a visited configuration subsumes it."""

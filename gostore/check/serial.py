@@ -19,14 +19,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from gostore.check.forced import Forced, search
+from gostore.check.forced import OrderConstraints, search
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial import EMPTY, FROM_HISTORY, MODELS_OWN
 from gostore.check.linearizability import Verdict, check_linearizable
 from gostore.check.models import freeze
 from gostore.check.objects import Registers
-from gostore.check.registers import Txn, known_order, sources, txn_of
-from gostore.check.replay import Order, Replay, by_time, sources_first
+from gostore.check.registers import Txn, find_reads_from, known_order, txn_of
+from gostore.check.replay import GreedyOrderSearch, Order, reads_from_order, real_time_order
 from gostore.check.search import STEPS_MAX
 from gostore.check.serializability import Anomaly, Serializability, Serializable, cycles
 
@@ -55,7 +55,7 @@ def check_registers(
     tried = _first_values(txns) if initial is FROM_HISTORY else [None if initial is MODELS_OWN else initial]
     results = []
     for first in tried:
-        result = _Judge(history, txns, first, strict, steps_max // len(tried)).judge()
+        result = _RegisterChecker(history, txns, first, strict, steps_max // len(tried)).judge()
         results.append(replace(result, initial=MODELS_OWN if first is None else first))
         if result.fine:
             return results[-1]
@@ -79,7 +79,7 @@ def _first_values(txns: Sequence[Txn]) -> list[Any]:
     return [None, *(value for value in empty_values.values() if value is not None)]
 
 
-class _Judge:
+class _RegisterChecker:
     """Runs the stages of the serializability check on one history, for one assumed initial value."""
 
     def __init__(self, history: History, txns: Sequence[Txn], first: Any, strict: bool, steps: int) -> None:
@@ -88,7 +88,7 @@ class _Judge:
         self._first = first
         self._strict = strict
         self._steps = steps
-        self._reads_from = sources(txns, freeze(first))
+        self._reads_from = find_reads_from(txns, freeze(first))
 
     def judge(self) -> Serializability:
         reads_from = self._reads_from
@@ -110,7 +110,9 @@ class _Judge:
     def _replays(self) -> bool:
         """Return whether greedy execution finds a serial order: in real-time order or, unless strict, ignoring time."""
         reads_from = self._reads_from
-        return self._replay(by_time(reads_from)) or (not self._strict and self._replay(sources_first(reads_from)))
+        return self._replay(real_time_order(reads_from)) or (
+            not self._strict and self._replay(reads_from_order(reads_from))
+        )
 
     def _replay(self, after: Order) -> bool:
         """Return whether greedy execution under the constraints ``after`` succeeds on a third of the steps left."""
@@ -118,7 +120,7 @@ class _Judge:
         self._steps //= 3
         allowance = self._steps
         try:
-            return Replay(self._reads_from, after, self._spend).run()
+            return GreedyOrderSearch(self._reads_from, after, self._spend).run()
         except _OutOfStepsError:
             return False
         finally:
@@ -141,7 +143,7 @@ class _Judge:
             )
         for strict in (False, True) if self._strict else (False,):
             name = f"{NO_ORDER}-realtime" if strict else NO_ORDER
-            forced = Forced(reads_from, strict=strict, spend=self._spend)
+            forced = OrderConstraints(reads_from, strict=strict, spend=self._spend)
             if forced.cycle:
                 names = [txn.name for txn in reads_from.txns]
                 lines = [f"{names[e.source]} is before {names[e.target]}: {e.why}" for e in forced.cycle]

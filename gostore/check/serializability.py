@@ -64,7 +64,7 @@ BREAKS: Final[dict[str, str]] = {
 ALL_KINDS: Final = ("ww", "wr", "rw")
 
 
-class _Sought(NamedTuple):
+class _CycleType(NamedTuple):
     """A type of cycle to search for.
 
     The cycle starts with an edge of kind ``begins``. The path back consists of edges of ``kinds``, and includes at
@@ -82,10 +82,10 @@ class _Sought(NamedTuple):
 
 
 _SOUGHT: Final = (
-    _Sought(("ww",), "ww"),  # G0
-    _Sought(("ww", "wr"), "wr"),  # G1c
-    _Sought(("ww", "wr"), "rw"),  # G-single
-    _Sought(ALL_KINDS, "rw", "rw"),  # G2
+    _CycleType(("ww",), "ww"),  # G0
+    _CycleType(("ww", "wr"), "wr"),  # G1c
+    _CycleType(("ww", "wr"), "rw"),  # G-single
+    _CycleType(ALL_KINDS, "rw", "rw"),  # G2
 )
 
 
@@ -205,7 +205,7 @@ def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STE
 
 
 def _shortest(
-    graph: Dependencies, inside: frozenset[int], sought: _Sought, more: tuple[str, ...], budget: Budget
+    graph: Dependencies, inside: frozenset[int], sought: _CycleType, more: tuple[str, ...], budget: Budget
 ) -> list[Edge] | None:
     """Return the shortest cycle of the type ``sought`` in a component that the budget allows to find, or None."""
     best: list[Edge] | None = None

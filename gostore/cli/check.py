@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import click
 
-from gostore.cli.common import INPUT_FILE, command, plain, print_json
+from gostore.cli.common import INPUT_FILE, command, escape_control_characters, print_json
 from gostore.core.errors import BadRequest
 
 NOT_FINE: Final = 1
@@ -21,7 +21,7 @@ UNKNOWN: Final = 3
 """The exit status for an inconclusive check. 1 is a violation; 2 is unreadable input, as for click's usage errors."""
 
 
-class Unreadable(click.ClickException):
+class UnreadableInput(click.ClickException):
     """The error for a history or an option that cannot be read. It exits with 2, so that 1 always means a violation."""
 
     exit_code = UNREADABLE
@@ -29,11 +29,11 @@ class Unreadable(click.ClickException):
 
 @contextmanager
 def unreadable() -> Iterator[None]:
-    """Convert every click error in the block into :class:`Unreadable`."""
+    """Convert every click error in the block into :class:`UnreadableInput`."""
     try:
         yield
     except click.ClickException as error:
-        raise Unreadable(error.message) from None
+        raise UnreadableInput(error.message) from None
 
 
 @click.command()
@@ -80,11 +80,11 @@ def check(
     """
     from gostore.check import judge, read_history
     from gostore.check.initial import FROM_HISTORY
-    from gostore.check.own import OwnModel
+    from gostore.check.own import CustomModel
     from gostore.check.requests import MODEL, as_model
 
     begin = time.perf_counter()
-    custom_model = OwnModel(_class(model)) if model is not None and ".py:" in model else None
+    custom_model = CustomModel(_class(model)) if model is not None and ".py:" in model else None
     with file.open("rb") as lines:
         history = read_history(
             lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=custom_model or model
@@ -95,7 +95,7 @@ def check(
         history = as_model(history, custom_model or model)
     result = judge(history, custom_model or model, strict, steps, FROM_HISTORY if initial is None else _value(initial))
     wall_s = round(time.perf_counter() - begin, 6)
-    click.echo(plain(result.text(), lines=True))
+    click.echo(escape_control_characters(result.text(), lines=True))
     summary: dict[str, Any] = {"verdict": result.verdict.value, "ops": len(history), "wall_s": wall_s}
     print_json(summary | {"file": str(file), "model": history.model} | result.figures())
     if not result.fine:

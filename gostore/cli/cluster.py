@@ -16,7 +16,7 @@ from typing import Any, Final
 import click
 
 from gostore.cli.common import at_option, client, command, print_json, report, say, set_option, wants_json
-from gostore.client.newest import newest
+from gostore.client.newest import newest_reporter
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.install import how_to_install
@@ -81,7 +81,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
     from gostore.launch.place import members_in
 
     try:
-        from gostore.viz.page import Page
+        from gostore.viz.page import LiveViewServer
     except ImportError as error:
         raise NotSupported(f"the page needs {error.name}; {how_to_install('notebook')}") from None
 
@@ -95,7 +95,10 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
         stop = asyncio.Event()
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
-        async with gs.launch(initial_nodes, path=path, services=services, **settings) as cluster, Page(cluster) as page:
+        async with (
+            gs.launch(initial_nodes, path=path, services=services, **settings) as cluster,
+            LiveViewServer(cluster) as page,
+        ):
             while nodes is not None and len(cluster.nodes) < nodes:
                 say(f"{(await cluster.add_node()).name} has joined the cluster")
             rest = await cluster.rest_url()
@@ -153,7 +156,7 @@ def add(name: str, at: str, data_dir: str | None, pairs: tuple[str, ...]) -> Non
 async def _shared_settings(connection: Any) -> dict[str, Any]:
     """Fetch the settings that a new node must share with the members, and the addresses through which it joins."""
     answers, _ = await connection.admin.statuses()
-    newest_node = newest(answers)
+    newest_node = newest_reporter(answers)
     if newest_node is None:
         raise Unavailable("no member answers; see gostore status")
     status = answers[newest_node]

@@ -56,11 +56,15 @@ def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
         except GoStoreError as error:
             words = "" if as_json else pointer(error.message)
             print_json({"error": error.code, "message": error.message, "definite": error.definite})
-            raise click.ClickException(plain(f"{error.message}\n{words}".rstrip("\n"), lines=True)) from None
+            raise click.ClickException(
+                escape_control_characters(f"{error.message}\n{words}".rstrip("\n"), lines=True)
+            ) from None
         except BrokenPipeError:  # The reader, such as `head`, has closed the pipe. Click exits silently.
             raise
         except OSError as error:
-            raise click.ClickException(plain(f"{error.filename or 'the system'}: {error.strerror or error}")) from None
+            raise click.ClickException(
+                escape_control_characters(f"{error.filename or 'the system'}: {error.strerror or error}")
+            ) from None
 
     return run
 
@@ -102,11 +106,13 @@ def _print(title: str, columns: list[str] | None, rows: list[list[str]], whole: 
     from rich.text import Text
 
     # Pass Text objects, because rich would interpret square brackets in a str as markup.
-    rich_table = Table(title=Text(plain(title)), show_header=columns is not None, title_justify="left")
+    rich_table = Table(
+        title=Text(escape_control_characters(title)), show_header=columns is not None, title_justify="left"
+    )
     for column in columns or []:
-        rich_table.add_column(Text(plain(column)), no_wrap=column in whole, overflow="fold")
+        rich_table.add_column(Text(escape_control_characters(column)), no_wrap=column in whole, overflow="fold")
     for row in rows:
-        rich_table.add_row(*(Text(plain(cell)) for cell in row))
+        rich_table.add_row(*(Text(escape_control_characters(cell)) for cell in row))
     Console().print(rich_table)
 
 
@@ -132,7 +138,7 @@ def shown_size(size_bytes: int) -> str:
     return f"{size:.0f} B" if unit == "B" else f"{size:.1f} {unit}"
 
 
-def plain(text: str, *, lines: bool = False) -> str:
+def escape_control_characters(text: str, *, lines: bool = False) -> str:
     """Escape the control characters in untrusted text, so that a terminal does not interpret them.
 
     With ``lines``, newlines are kept.
@@ -143,14 +149,14 @@ def plain(text: str, *, lines: bool = False) -> str:
     )
 
 
-def shown(name: str) -> str:
+def escape_for_terminal(name: str) -> str:
     """Return a name for standard output: escaped if that is a terminal, and unchanged if a program reads it."""
-    return plain(name) if sys.stdout.isatty() else name
+    return escape_control_characters(name) if sys.stdout.isatty() else name
 
 
 def say(text: str) -> None:
     """Print a message to standard error, with control characters escaped."""
-    click.echo(plain(text, lines=True), err=True)
+    click.echo(escape_control_characters(text, lines=True), err=True)
 
 
 def client(at: str, job: Callable[[Any], Coroutine[Any, Any, Any]]) -> Any:

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from gostore.cli.common import FILE, client, on_cluster, print_json, report, say, shown, wants_json
+from gostore.cli.common import FILE, client, escape_for_terminal, on_cluster, print_json, report, say, wants_json
 from gostore.core.errors import BadRequest, NotFound
 
 
@@ -52,7 +52,7 @@ def db_ls(container: str | None, prefix: str, limit: int | None, at: str) -> Non
     if container is None:
         names = list(client(at, lambda c: c.db.containers()))
         for name in names:
-            click.echo(shown(name))
+            click.echo(escape_for_terminal(name))
         result: dict[str, Any] = {"containers": names}
     else:
         keys, more = client(at, lambda c: _keys(c, container, prefix, limit))
@@ -68,7 +68,7 @@ async def _keys(c: Any, container: str, prefix: str, limit: int | None) -> tuple
     async for key in c.db.keys(container, prefix):
         if len(keys) == limit:
             return keys, True
-        click.echo(shown(key))
+        click.echo(escape_for_terminal(key))
         keys.append(key)
     return keys, False
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from gostore.cli.common import command, plain, print_json, wants_json
+from gostore.cli.common import command, escape_control_characters, print_json, wants_json
 from gostore.core.errors import BadRequest
 
 
@@ -63,7 +63,7 @@ def explore(
         summary |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
         print_json(summary)
     else:
-        click.echo(plain(str(result), lines=True))
+        click.echo(escape_control_characters(str(result), lines=True))
         if result.token is not None:
             click.echo(f"\nToken: {result.token}")
     if not result:

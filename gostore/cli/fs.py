@@ -11,7 +11,17 @@ from typing import Any, Final
 
 import click
 
-from gostore.cli.common import at_option, clear_errors, client, on_cluster, print_json, report, say, shown, wants_json
+from gostore.cli.common import (
+    at_option,
+    clear_errors,
+    client,
+    escape_for_terminal,
+    on_cluster,
+    print_json,
+    report,
+    say,
+    wants_json,
+)
 from gostore.cli.completion import ClusterPath
 from gostore.client.local import OF_A_CLUSTER
 from gostore.core.errors import BadRequest, NotADirectory, NotFound
@@ -72,7 +82,7 @@ def fs_ls(path: str, long: bool, at: str) -> None:
 
     entries = client(at, job)
     for entry in entries:
-        line = f"{entry['size']:>12,}  {entry['type']:<28}  {shown(entry['name'])}"
+        line = f"{entry['size']:>12,}  {entry['type']:<28}  {escape_for_terminal(entry['name'])}"
         if long:
             mode = f"{entry['mode']:o}" if "mode" in entry else "-"
             written = time.strftime("%Y-%m-%d %H:%M", time.localtime(entry["mtime_ms"] / 1000))

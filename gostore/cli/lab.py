@@ -267,7 +267,7 @@ def _show(row: Any, reports: Any) -> None:
             click.echo("\n".join(f"     {line}" for line in reports.feedback(outcome).splitlines()))
     for remark in row.grade.remarks:
         click.echo(f"note: {remark}")
-    if not wants_json() and (line := reports.words(row.grade.checks)):
+    if not wants_json() and (line := reports.glossary_pointer(row.grade.checks)):
         click.echo(line)
     click.echo(f"{row.grade.points} of {row.grade.points_max} points")
 
@@ -285,14 +285,14 @@ def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, see
     from dataclasses import asdict
 
     from gostore.lab import proof
-    from gostore.lab.handout import wrong_start
+    from gostore.lab.handout import check_starter_notebook
     from gostore.lab.labs import find_lab
 
     entry = find_lab(folder, name)
     if mutants:
         _try_mutants(entry)
     result = proof.prove(entry, seed=seed, seeds=seeds, mistakes=not solutions, say=say)
-    for line in (*proof.report(result), *([] if solutions else wrong_start(entry))):
+    for line in (*proof.report(result), *([] if solutions else check_starter_notebook(entry))):
         click.echo(line)
     caught = sum(mistake.caught for mistake in result.mistakes)
     mistakes = "" if solutions else f"; {caught} of {len(result.mistakes)} mistakes caught as intended"

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from gostore.cli.common import FOLDER, command, plain, print_json, seed_option, show
+from gostore.cli.common import FOLDER, command, escape_control_characters, print_json, seed_option, show
 from gostore.core.errors import BadRequest
 
 DASHES = ("\N{EN DASH}", "\N{EM DASH}")
@@ -76,7 +76,7 @@ def test(
     show(metrics, title=name)
     result.space_time().save(save / "diagram.svg")
     result.history.save(save / "history.jsonl")
-    click.echo(plain(str(result), lines=True))
+    click.echo(escape_control_characters(str(result), lines=True))
     click.echo(f"The space-time diagram, the history and the nodes' logs are in {save}.")
     print_json({**metrics, "problems": list(result.problems)})
     if not result:

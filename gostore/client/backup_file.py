@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, BinaryIO, Final
 
-from gostore.core.sealed import SealedReader, SealedWriter
+from gostore.core.sealed import RecordFileReader, RecordFileWriter
 
 MAGIC: Final = b"GSBACKUP"
 FORMAT_VERSION: Final = 1
 
 
-class Writer(SealedWriter):
+class Writer(RecordFileWriter):
     """Writes a backup to a binary file. The file is a valid backup only after :meth:`finish`."""
 
     magic, version = MAGIC, FORMAT_VERSION
@@ -35,7 +35,7 @@ class Writer(SealedWriter):
         self._seal(self.objects)
 
 
-class Reader(SealedReader):
+class Reader(RecordFileReader):
     """Reads and verifies a backup file. ``facts`` holds the header's fields; ``name`` is used in error messages.
 
     Opening and reading raise ``Corrupt`` for a damaged or truncated file, and ``NotSupported`` for another format

@@ -50,7 +50,7 @@ class _CommitBatch:
         self.answers: list[asyncio.Future[Any]] = []
 
 
-class Commits:
+class CommitBatcher:
     """Batches the concurrent commits of one connection into shared requests."""
 
     def __init__(self, connection: Connection) -> None:

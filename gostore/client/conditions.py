@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from gostore.client.newest import newest
+from gostore.client.newest import newest_reporter
 from gostore.core.errors import GoStoreError
 
 Status = dict[str, Any]
@@ -19,7 +19,7 @@ Missing = list[tuple[str, str]]
 Condition = Callable[[Statuses], Missing]
 
 
-def good_ones(statuses: Statuses) -> dict[str, Status]:
+def successful_statuses(statuses: Statuses) -> dict[str, Status]:
     """Return the statuses of the nodes that replied, without the errors."""
     return {name: status for name, status in statuses.items() if not isinstance(status, GoStoreError)}
 
@@ -43,8 +43,8 @@ def not_ready(statuses: Statuses) -> Missing:
 
 
 def _not_online(statuses: Statuses) -> Missing:
-    missing, replies = silent(statuses), good_ones(statuses)
-    newest_node = newest(replies)
+    missing, replies = silent(statuses), successful_statuses(statuses)
+    newest_node = newest_reporter(replies)
     epoch = replies[newest_node]["epoch"] if newest_node is not None else 0
     for name, status in replies.items():
         unseen = [other for other in statuses if _state_seen(status, other) != "online"]
@@ -82,7 +82,7 @@ def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
     left.
     """
     missing, gone = _not_online(statuses) or _not_voting(statuses), list(gone)
-    for name, status in good_ones(statuses).items():
+    for name, status in successful_statuses(statuses).items():
         missing += [(name, f"still sees {other} as online") for other in gone if _state_seen(status, other) == "online"]
         missing += [(name, reason) for reason in status["unsettled"]]
     return _with_quorum_loss(missing, statuses)
@@ -95,7 +95,7 @@ def not_seen_as(node: str, state: str) -> Condition:
         others = {name: status for name, status in statuses.items() if name != node}
         different = [
             (name, f"sees {node} as {_state_seen(status, node)}")
-            for name, status in good_ones(others).items()
+            for name, status in successful_statuses(others).items()
             if _state_seen(status, node) != state
         ]
         return _with_quorum_loss(silent(others) + different, statuses)
@@ -109,7 +109,7 @@ def not_at_epoch(epoch: int) -> Condition:
     def missing(statuses: Statuses) -> Missing:
         behind = [
             (name, f"is at epoch {status['epoch']}")
-            for name, status in good_ones(statuses).items()
+            for name, status in successful_statuses(statuses).items()
             if status["epoch"] < epoch
         ]
         return _with_quorum_loss(silent(statuses) + behind, statuses)
@@ -129,7 +129,9 @@ def _lost_quorum(statuses: Statuses) -> tuple[str, str] | None:
     A group with a single voter loses its quorum with that voter.
     """
     voting_reports = _voting(statuses)
-    name = newest({node: status for node, status in good_ones(statuses).items() if node in voting_reports})
+    name = newest_reporter(
+        {node: status for node, status in successful_statuses(statuses).items() if node in voting_reports}
+    )
     if name is None:
         return None
     voters = voting_reports[name]["voters"]
@@ -141,7 +143,7 @@ def _lost_quorum(statuses: Statuses) -> tuple[str, str] | None:
 
 
 def _voting(statuses: Statuses) -> dict[str, Status]:
-    return {name: status["voting"] for name, status in good_ones(statuses).items() if "voting" in status}
+    return {name: status["voting"] for name, status in successful_statuses(statuses).items() if "voting" in status}
 
 
 def describe(missing: Missing, shown_max: int = 8) -> str:

@@ -16,9 +16,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.client.commits import Commits
-from gostore.client.routes import Routes
-from gostore.client.window import THROTTLED, Window
+from gostore.client.commits import CommitBatcher
+from gostore.client.routes import LeaderCache
+from gostore.client.window import THROTTLED, WriteWindow
 from gostore.comm import Endpoint, Reply
 from gostore.config import CommConfig
 from gostore.core.address import Address
@@ -85,7 +85,7 @@ REFRESH_S: Final = 5.0
 """The age, in seconds, above which a failed call refreshes the list of members."""
 
 
-class Starting(Unavailable):
+class NodeNotJoined(Unavailable):
     """The error for a node that is running but has not joined its cluster yet. The call had no effect there."""
 
     def __init__(self, node: str | Address) -> None:
@@ -154,9 +154,9 @@ class Connection:
         self._closed = False
         self.limits = WIDEST
         self.timeout_s = TIMEOUT_S
-        self.commits = Commits(self)
-        self._routes = Routes(self) if direct else None
-        self.window = Window()
+        self.commits = CommitBatcher(self)
+        self._routes = LeaderCache(self) if direct else None
+        self.window = WriteWindow()
         self.is_usable: Callable[[str], bool] = lambda name: True
         """A predicate that is false for a node that the testbed has killed or paused. Such a node is tried last."""
 
@@ -199,8 +199,8 @@ class Connection:
                     try:
                         status = task.result().value
                         if not status["members"]:
-                            raise Starting(to)
-                    except Starting as error:
+                            raise NodeNotJoined(to)
+                    except NodeNotJoined as error:
                         last = error
                         if asyncio.get_running_loop().time() + STAGGER_S < deadline_s:
                             await asyncio.sleep(STAGGER_S)
@@ -242,7 +242,8 @@ class Connection:
     # calls
 
     async def _send(self, to: str | Address, service: str, function: str, *args: Any, **options: Any) -> Reply:
-        """Send one request, like :meth:`.Endpoint.call`. Raises :class:`Starting` if a built-in service is not up yet.
+        """Send one request, like :meth:`.Endpoint.call`. Raises :class:`NodeNotJoined` if a built-in service is not up
+        yet.
 
         ``UnknownService`` is not retried. As the final error of a write, it would hide that an earlier attempt may have
         taken effect.
@@ -252,7 +253,7 @@ class Connection:
         except UnknownService:
             if service not in SERVED_BY_ALL:
                 raise
-            raise Starting(to) from None
+            raise NodeNotJoined(to) from None
 
     async def call_node(
         self,

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from gostore.comm.probe import Finding, explain, probe
+from gostore.comm.probe import ProbeOutcome, explain, probe
 from gostore.core.address import Address
 
 LOCK: Final = "lock"
@@ -21,7 +21,7 @@ TOLD_MAX: Final = 5
 _LOCKS: Final = Path("/proc/locks")
 
 
-def may_run(root: Path) -> bool:
+def may_be_running(root: Path) -> bool:
     """Return whether a local process holds a lock in the cluster's directory, or True if that cannot be determined."""
     try:
         held = {entry for line in _LOCKS.read_text(encoding="ascii").splitlines() for entry in line.split()}
@@ -37,7 +37,7 @@ def may_run(root: Path) -> bool:
     return False
 
 
-def not_running(root: Path) -> str:
+def not_running_message(root: Path) -> str:
     """Return the error message for a stopped cluster in ``root``, with the command that starts it."""
     option = "" if root.name == ".gostore" and root.parent == Path.cwd() else f" --path {shlex.quote(str(root))}"
     return f"the cluster in {root} is not running; start it with: gostore up{option}"
@@ -45,10 +45,10 @@ def not_running(root: Path) -> str:
 
 async def any_listens(addresses: Iterable[Address]) -> bool:
     """Return whether any of the addresses accepts a TCP connection."""
-    return Finding.CONNECTED in await asyncio.gather(*map(probe, addresses))
+    return ProbeOutcome.CONNECTED in await asyncio.gather(*map(probe, addresses))
 
 
-async def why_silent(addresses: Iterable[Address]) -> str:
+async def explain_unreachable(addresses: Iterable[Address]) -> str:
     """Probe each address with a connection attempt, and return an explanation of the results for an error message."""
     probed = list(dict.fromkeys(addresses))[:TOLD_MAX]
     findings = await asyncio.gather(*map(probe, probed))

@@ -12,15 +12,15 @@ from typing import Any, Final
 
 from gostore.client import sync, trees
 from gostore.client.connection import Connection
-from gostore.client.folders import make_once, make_together
+from gostore.client.folders import mkdir_in_batches, request_mkdir_once
 from gostore.client.listings import list_tree
 from gostore.client.local import attributes
-from gostore.client.parts import Piece, owners_of, pieces, read_parts
-from gostore.client.pool import as_done, in_order
+from gostore.client.parts import ReadRange, owners_of, pieces, read_parts
+from gostore.client.pool import map_as_completed, map_in_order
 from gostore.client.reads import folder_of, read_together
 from gostore.client.same import check_same, read_verified
 from gostore.client.sources import Content, open_source
-from gostore.client.together import SmallFile, groups, place_of
+from gostore.client.together import SmallFile, batch_small_files, directory_and_size
 from gostore.client.writes import FileWriter, Header, stored_path, write_options
 from gostore.core.errors import (
     BadRequest,
@@ -250,7 +250,7 @@ class FsHandle(SyncTwins):
         async def newest(start: int, size: int) -> bytes:
             return (await self._read(path, start, size, 0, local, via))[1]
 
-        async def read(wanted: Piece) -> bytes | memoryview:
+        async def read(wanted: ReadRange) -> bytes | memoryview:
             start, wanted_size = wanted.start, wanted.size
             piece = None if local else await read_parts(self._connection(), wanted, via)
             if piece is None:
@@ -264,7 +264,7 @@ class FsHandle(SyncTwins):
             return piece
 
         owners = {} if local or via else await owners_of(self._connection(), header, end - start)
-        async with aclosing(in_order(pieces(header, start, end, owners), read, READS_AHEAD)) as results:
+        async with aclosing(map_in_order(pieces(header, start, end, owners), read, READS_AHEAD)) as results:
             async for piece in results:
                 yield header, piece
 
@@ -430,7 +430,7 @@ class FsHandle(SyncTwins):
         options = write_options(mode=mode, modified_ns=modified_ns)
         args = [stored_path(path), exist_ok, options]
         if exist_ok:
-            return dict(await make_once(self._connection(), "mkdir", *args, via=via))
+            return dict(await request_mkdir_once(self._connection(), "mkdir", *args, via=via))
         return dict(await self._ask("mkdir", *args, via=via, repeatable=False))
 
     mkdir_sync = sync_twin(mkdir)
@@ -468,7 +468,7 @@ class FsHandle(SyncTwins):
         created by then.
         """
         wanted: dict[str, dict[str, Any]] = {stored_path(path): {} for path in paths}
-        for path in await make_together(self._connection(), wanted):
+        for path in await mkdir_in_batches(self._connection(), wanted):
             await self.mkdir(path)
 
     mkdir_many_sync = sync_twin(mkdir_many)
@@ -492,7 +492,7 @@ class FsHandle(SyncTwins):
                 total["files"] += 1
                 total["bytes"] += header["size"]
 
-        async with aclosing(as_done(groups(files, place_of), write, in_flight)) as done:
+        async with aclosing(map_as_completed(batch_small_files(files, directory_and_size), write, in_flight)) as done:
             async for _ in done:
                 pass
         return total
@@ -517,7 +517,7 @@ class FsHandle(SyncTwins):
             except GoStoreError as error:
                 return error
 
-        async with aclosing(as_done(groups(paths, folder_of), read, in_flight)) as done:
+        async with aclosing(map_as_completed(batch_small_files(paths, folder_of), read, in_flight)) as done:
             async for results in done:
                 for result in results:
                     yield result

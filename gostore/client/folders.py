@@ -21,7 +21,7 @@ ONE_BY_ONE: Final = (BadRequest, Conflict, NotADirectory, TooLarge)
 """The errors that one bad directory in a batch can cause. The batch is then retried one by one to identify it."""
 
 
-async def make_once(connection: Connection, function: str, *args: Any, via: str | None = None) -> Any:
+async def request_mkdir_once(connection: Connection, function: str, *args: Any, via: str | None = None) -> Any:
     """Send a request to create directories, with a request id so that it takes effect at most once despite failover.
 
     Without the id, a stalled node that resumes later could recreate a directory that has since been deleted.
@@ -40,7 +40,7 @@ async def make_once(connection: Connection, function: str, *args: Any, via: str 
         connection.file_requests.settle(request)
 
 
-async def make_together(connection: Connection, folders: Mapping[str, dict[str, Any]]) -> list[str]:
+async def mkdir_in_batches(connection: Connection, folders: Mapping[str, dict[str, Any]]) -> list[str]:
     """Create directories in batches. ``folders`` maps each path to its attributes.
 
     Returns the directories that must be created individually instead, parents first.
@@ -51,7 +51,7 @@ async def make_together(connection: Connection, folders: Mapping[str, dict[str, 
         batch = ordered[first : first + FOLDERS_MAX]
         try:
             wanted = [[path, folders[path]] for path in batch]
-            outcomes = await make_once(connection, "mkdir_together", wanted)
+            outcomes = await request_mkdir_once(connection, "mkdir_together", wanted)
         except ONE_BY_ONE:
             remaining += batch
         else:

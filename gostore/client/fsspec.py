@@ -33,7 +33,7 @@ from fsspec.utils import tokenize
 from gostore.client.files import FsHandle
 from gostore.client.literal import LiteralPaths
 from gostore.client.local import LINK_TYPE
-from gostore.client.located import Located
+from gostore.client.located import LazyConnection
 from gostore.client.target import absolute
 from gostore.core.errors import (
     AlreadyExists,
@@ -71,7 +71,7 @@ def _as_os_errors(path: str) -> Iterator[None]:
         raise os_error[0](os_error[1], error.message, path) from error
 
 
-class _OfCluster(type(AsyncFileSystem)):  # type: ignore[misc]
+class _AbsoluteLocationMeta(type(AsyncFileSystem)):  # type: ignore[misc]
     """A metaclass that makes the argument ``at`` absolute before fsspec sees it.
 
     fsspec caches, compares and serializes file systems by their arguments, so these must identify the same cluster in
@@ -100,7 +100,7 @@ def _only_here(handle: FsHandle) -> str:
     return location
 
 
-class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
+class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
     """An fsspec file system that stores its files in a GoStore cluster.
 
     ``at`` is the cluster's directory or ``HOST:PORT``. Alternatively, pass a cluster's ``fs`` as ``handle``.
@@ -115,7 +115,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
         super().__init__(**options)
         self._at = at
         self._given = handle or _HANDLES.get(at)
-        self._located = Located(at)
+        self._located = LazyConnection(at)
 
     @property
     def fsid(self) -> str:
@@ -317,8 +317,8 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_OfCluster):
         text_options = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
         file = super().open(path, mode.replace("t", "").replace("b", "") + "b", block_size, **options)
         if compression := get_compression(self._strip_protocol(path), compression):
-            file = _Compressed(file, compr[compression](file, mode=mode[0]))
-        return file if "b" in mode else _Text(file, **text_options)
+            file = _CompressedWriter(file, compr[compression](file, mode=mode[0]))
+        return file if "b" in mode else _TextWriter(file, **text_options)
 
     def _open(
         self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **options: Any
@@ -369,7 +369,7 @@ class _Reader(AbstractBufferedFile):  # type: ignore[misc]
         return data
 
 
-class _Whole:
+class _DiscardOnError:
     """A mixin that closes a file when its ``with`` block succeeds, and discards the file when the block raises."""
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
@@ -380,7 +380,7 @@ class _Whole:
             file.discard()
 
 
-class _Writer(_Whole, tempfile.SpooledTemporaryFile[bytes]):
+class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
     """A file that is open for writing. Its content is buffered, and stored in the cluster atomically on close.
 
     If its ``with`` block raises an exception, nothing is written. ``deferred``: the file is part of an fsspec
@@ -425,7 +425,7 @@ class _Writer(_Whole, tempfile.SpooledTemporaryFile[bytes]):
         self.close()
 
 
-class _Compressed(_Whole, io.BufferedIOBase):
+class _CompressedWriter(_DiscardOnError, io.BufferedIOBase):
     """A writable file that compresses its data through ``packer`` into ``file``. Closing it closes both."""
 
     def __init__(self, file: _Writer, packer: Any) -> None:
@@ -460,8 +460,8 @@ class _Compressed(_Whole, io.BufferedIOBase):
         self.close()
 
 
-class _Text(io.TextIOWrapper):
-    """A text wrapper for a :class:`_Writer` or :class:`_Compressed` that discards the file after an exception.
+class _TextWriter(io.TextIOWrapper):
+    """A text wrapper for a :class:`_Writer` or :class:`_CompressedWriter` that discards the file after an exception.
 
     A plain ``TextIOWrapper`` would close the file, and so store incomplete content.
     """

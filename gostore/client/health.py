@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.client.newest import newest
+from gostore.client.newest import newest_reporter
 
 Status = Mapping[str, Any]
 
@@ -50,7 +50,7 @@ def problems(answers: Mapping[str, Status], silent: Iterable[str]) -> list[Probl
 
     ``answers`` maps node names to their statuses. ``silent`` lists the nodes that did not reply.
     """
-    newest_node = newest(dict(answers))
+    newest_node = newest_reporter(dict(answers))
     if newest_node is None:  # No member has replied, so the cluster's state is unknown.
         action = "check that the nodes are running and that no firewall blocks their ports"
         return [Problem("silent", "no node answers", action, passing=True)]

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from gostore.client.connection import Connection
 from gostore.core.errors import BadRequest, Conflict, TooLarge
-from gostore.core.keyvalue import SCAN_LIMIT_MAX, Committed, Page, Path, Read, RequestId, Versioned, Write
+from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Page, Path, Read, RequestId, VersionedValue, Write
 from gostore.core.limits import Limits
 from gostore.core.values import check_value, pack_checked
 
@@ -74,13 +74,13 @@ class RemoteKeyValue:
         snapshot: Mapping[int, int] | None = None,
         consistency: str = "linearizable",
         timeout_s: float | None = None,
-    ) -> Versioned:
+    ) -> VersionedValue:
         args = (container, key, list(path), _pairs(snapshot), consistency)
         # Any replica can answer a stale read, which relieves the leader.
         any_node = self._via is not None or consistency != "linearizable"
         first = None if any_node else self._connection().leader(container, key)
         wire = await self._read("get", *args, timeout_s=timeout_s, first=first)
-        return Versioned.from_wire(wire)
+        return VersionedValue.from_wire(wire)
 
     async def scan(
         self,
@@ -104,7 +104,7 @@ class RemoteKeyValue:
         request_id: RequestId | None = None,
         repeated: bool = False,
         timeout_s: float | None = None,
-    ) -> Committed:
+    ) -> CommitResult:
         reads, loop = list(reads), asyncio.get_running_loop()
         start_s = loop.time()
         try:
@@ -132,13 +132,15 @@ class RemoteKeyValue:
         request_id: RequestId | None,
         repeated: bool,
         timeout_s: float | None,
-    ) -> Committed:
+    ) -> CommitResult:
         connection = self._connection()
         connection.limits.check(len(reads) + len(writes), writes)
         request = request_id or connection.requests.new()
         item = ([read.to_wire() for read in reads], [write.to_wire() for write in writes], request.to_wire())
         try:
-            return Committed.from_wire(await connection.commits.commit(item, self._via, timeout_s, repeated=repeated))
+            return CommitResult.from_wire(
+                await connection.commits.commit(item, self._via, timeout_s, repeated=repeated)
+            )
         except BadRequest:
             for write in writes:  # Find the offending value, for a precise error message.
                 refuse_unstorable(write)

@@ -11,7 +11,7 @@ from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.client.local import LINK_TYPE
-from gostore.client.pool import as_done, end_all
+from gostore.client.pool import cancel_and_wait, map_as_completed
 from gostore.core import modified, names
 from gostore.core.errors import NotADirectory, NotFound, Timeout, UnknownFunction
 
@@ -28,7 +28,7 @@ ONE_BY_ONE: Final = 16
 """The number of concurrent requests when each directory must be listed with a separate request."""
 
 
-class Listed(NamedTuple):
+class ListedEntry(NamedTuple):
     """A directory entry, with the fields that are needed to copy or compare it.
 
     ``kind`` is ``dir``, ``file`` or ``link``. ``checksum`` is the SHA-256 of the content, or empty if unknown. For a
@@ -44,7 +44,7 @@ class Listed(NamedTuple):
     checksum: bytes = b""
 
     @classmethod
-    def from_header(cls, header: dict[str, Any]) -> Listed:
+    def from_header(cls, header: dict[str, Any]) -> ListedEntry:
         """Create an entry from a header that :meth:`FsHandle.list` returned."""
         common_fields = header["name"], header.get("mode"), modified.unpack(header)
         if header["directory"]:
@@ -65,7 +65,7 @@ class Listed(NamedTuple):
         return {name: value for name, value in stored.items() if value is not None}
 
 
-FIELDS: Final = len(Listed._fields)
+FIELDS: Final = len(ListedEntry._fields)
 """The number of fields of an entry that this client knows. Further fields from newer nodes are ignored."""
 
 CONTAINER: Final = "fs"
@@ -74,14 +74,14 @@ CONTAINER: Final = "fs"
 Place = list[str]
 """A directory that is still to be listed: ``[path, directory id if known, position at which to resume]``."""
 
-Answer = tuple[list[tuple[str, list[Listed] | None]], list[Place]]
+Answer = tuple[list[tuple[str, list[ListedEntry] | None]], list[Place]]
 """The result of a listing request: ``(path, entries)`` pairs, and the directories that are still to be listed.
 
 The entries are None for a directory that does not exist.
 """
 
 
-async def list_tree(fs: FsHandle, path: str) -> dict[str, list[Listed]]:
+async def list_tree(fs: FsHandle, path: str) -> dict[str, list[ListedEntry]]:
     """List a directory recursively, and return the entries of each directory by its path, which begins with ``path``.
 
     A directory that is removed during the listing is omitted. For ``path`` itself, the errors of :meth:`FsHandle.list`
@@ -90,7 +90,7 @@ async def list_tree(fs: FsHandle, path: str) -> dict[str, list[Listed]]:
     top = names.from_text(path)
     connection = fs._connection()
     listings: dict[
-        str, dict[str, Listed]
+        str, dict[str, ListedEntry]
     ] = {}  # Entries are keyed by name, as a directory may arrive in several pages.
     waiting: dict[str | None, list[Place]] = {connection.leader(CONTAINER, top): [[top, "", ""]]}
     """The directories that are still to be listed, grouped by the leader of their shard (None if unknown)."""
@@ -111,14 +111,14 @@ async def list_tree(fs: FsHandle, path: str) -> dict[str, list[Listed]]:
                     if entries is not None:
                         listings.setdefault(folder, {}).update((entry.name, entry) for entry in entries)
                     elif folder == top:  # Raises the exact error, unless the directory was just created.
-                        top_entries = [Listed.from_header(entry) for entry in await fs.list(top)]
+                        top_entries = [ListedEntry.from_header(entry) for entry in await fs.list(top)]
                         listings[top] = {entry.name: entry for entry in top_entries}
                         left += _below(top, top_entries)
                 for cursor in left:
                     leader = connection.leader(CONTAINER, f"{cursor[1]}/") if cursor[1] else None
                     waiting.setdefault(leader, []).append(cursor)
     finally:
-        await end_all(running)
+        await cancel_and_wait(running)
     return {folder: list(entries.values()) for folder, entries in listings.items()}
 
 
@@ -133,7 +133,7 @@ async def _list(fs: FsHandle, places: list[Place], leader: str | None) -> Answer
             break
         else:
             folders = [
-                (folder, None if entries is None else [Listed(*entry[:FIELDS]) for entry in entries])
+                (folder, None if entries is None else [ListedEntry(*entry[:FIELDS]) for entry in entries])
                 for folder, entries in answer["folders"]
             ]
             return folders, answer["left"]
@@ -143,16 +143,16 @@ async def _list(fs: FsHandle, places: list[Place], leader: str | None) -> Answer
 async def _list_alone(fs: FsHandle, paths: list[str]) -> Answer:
     """List directories with one request each, as a fallback for nodes that cannot list in batches."""
 
-    async def list_one(path: str) -> tuple[str, list[Listed] | None]:
+    async def list_one(path: str) -> tuple[str, list[ListedEntry] | None]:
         try:
-            return path, [Listed.from_header(entry) for entry in await fs.list(path)]
+            return path, [ListedEntry.from_header(entry) for entry in await fs.list(path)]
         except (NotFound, NotADirectory):
             return path, None
 
-    async with aclosing(as_done(paths, list_one, ONE_BY_ONE)) as listed:
+    async with aclosing(map_as_completed(paths, list_one, ONE_BY_ONE)) as listed:
         folders = [folder async for folder in listed]
     return folders, [cursor for path, entries in folders for cursor in _below(path, entries or ())]
 
 
-def _below(path: str, entries: Iterable[Listed]) -> list[Place]:
+def _below(path: str, entries: Iterable[ListedEntry]) -> list[Place]:
     return [[f"{path.rstrip('/')}/{entry.name}", "", ""] for entry in entries if entry.kind == "dir"]

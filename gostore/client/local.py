@@ -91,7 +91,7 @@ def _is_missing(path: bytes) -> bool:
     return False
 
 
-def may_fill(root: Local) -> bool:
+def may_write_cluster_data(root: Local) -> bool:
     """Return whether a download into ``root`` may write into the data directories of a cluster.
 
     It may only if ``root`` itself is such a directory: the user has then named it in order to restore it. Raises
@@ -115,7 +115,7 @@ def may_fill(root: Local) -> bool:
 
 
 @contextmanager
-def replacing(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[BinaryIO]:
+def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[BinaryIO]:
     """Yield a temporary file that atomically replaces ``path`` if the block ends without an error.
 
     ``header``: the attributes to set; see :func:`apply`. ``follow``: if ``path`` is a symbolic link, replace its target
@@ -180,7 +180,7 @@ def _status(path: bytes, *, follow: bool) -> os.stat_result | None:
 
 
 def is_stream(path: Local) -> bool:
-    """Return whether the path is a pipe or device, to which :func:`replacing` writes directly and irrevocably."""
+    """Return whether the path is a pipe or device, to which :func:`atomic_replace` writes directly and irrevocably."""
     return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
 
 
@@ -240,7 +240,7 @@ def set_aside(path: bytes) -> Iterator[None]:
 
 
 @contextmanager
-def unlocking() -> Iterator[Callable[[bytes], None]]:
+def temporarily_writable() -> Iterator[Callable[[bytes], None]]:
     """Yield a function that makes a read-only directory of the user writable. The modes are restored on exit."""
     modes: dict[bytes, int] = {}
 
@@ -303,7 +303,7 @@ class Entry(NamedTuple):
 
 
 @dataclass(slots=True)
-class Skipped:
+class SkippedEntries:
     """Collects the entries that a copy had to skip.
 
     ``listed`` holds a ``[name, reason]`` pair for each. ``tell`` is called with a one-line warning for each.
@@ -324,7 +324,7 @@ class Skipped:
         return {"skipped": self.listed} if self.listed else {}
 
 
-def scan(root: Local, skipped: Skipped) -> Iterator[Entry]:
+def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
     """Yield all entries below a local directory, sorted by name and with each directory before its content.
 
     Symbolic links are not followed. The data directory of a cluster is skipped, unless the user named it as ``root``.

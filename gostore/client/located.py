@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 _Stamp = tuple[int, int, int] | None
 
 
-class Located(SyncTwins):
+class LazyConnection(SyncTwins):
     """Connects to the cluster at ``at`` on first use, and reconnects when its ``cluster.json`` names another target.
 
     ``at`` is a location as :func:`~gostore.client.target.absolute` returns it.

@@ -8,12 +8,12 @@ from typing import Any
 Status = Mapping[str, Any]
 
 
-def newest(statuses: Mapping[str, Status]) -> str | None:
+def newest_reporter(statuses: Mapping[str, Status]) -> str | None:
     """Return the node whose status has the highest epoch (the first one in a tie), or None if there is no status."""
     return max(statuses, key=lambda name: int(statuses[name]["epoch"]), default=None)
 
 
-class Opinions:
+class MemberReports:
     """The latest reported state of each member. A report with a lower epoch than the stored one is ignored."""
 
     def __init__(self) -> None:

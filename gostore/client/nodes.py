@@ -10,7 +10,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.twins import Runner, SyncTwins, sync_twin
 
 
-class Life(StrEnum):
+class ProcessState(StrEnum):
     """The state of a node's process, as the testbed knows it."""
 
     STARTING = "starting"
@@ -23,15 +23,15 @@ class Life(StrEnum):
     @property
     def alive(self) -> bool:
         """Whether the process exists: it is starting, running or paused."""
-        return self in (Life.STARTING, Life.RUNNING, Life.PAUSED)
+        return self in (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.PAUSED)
 
     @property
     def answers(self) -> bool:
         """Whether the process can reply to requests: it is starting or running."""
-        return self in (Life.STARTING, Life.RUNNING)
+        return self in (ProcessState.STARTING, ProcessState.RUNNING)
 
 
-class Lives(Protocol):
+class ProcessControl(Protocol):
     """The interface for killing, pausing, resuming and restarting nodes. A testbed's ``faults`` implements it."""
 
     async def kill(self, node: str) -> None: ...
@@ -40,14 +40,14 @@ class Lives(Protocol):
     async def restart(self, node: str) -> None: ...
 
 
-class Owner(Protocol):
+class NodeOwner(Protocol):
     """The interface through which a :class:`NodeHandle` calls the testbed that owns its node."""
 
     @property
-    def faults(self) -> Lives: ...
+    def faults(self) -> ProcessControl: ...
     async def call(self, node: str, service: str, function: str, *args: Any) -> Any: ...
     async def remove_node(self, name: str) -> None: ...
-    def life_of(self, name: str) -> Life: ...
+    def life_of(self, name: str) -> ProcessState: ...
     def state_of(self, name: str) -> str: ...
     def pid_of(self, name: str) -> int | None: ...
     def rest_url_of(self, name: str) -> str | None: ...
@@ -57,13 +57,13 @@ class Owner(Protocol):
 class NodeHandle(SyncTwins):
     """A handle for inspecting and controlling one node of a cluster: ``cluster.nodes["n2"]``."""
 
-    def __init__(self, owner: Owner, runner: Runner, name: str) -> None:
+    def __init__(self, owner: NodeOwner, runner: Runner, name: str) -> None:
         self._owner = owner
         self._runner = runner
         self.name = name
 
     @property
-    def life(self) -> Life:
+    def life(self) -> ProcessState:
         """The state of the node's process, as the testbed knows it."""
         return self._owner.life_of(self.name)
 
@@ -77,7 +77,7 @@ class NodeHandle(SyncTwins):
     @property
     def state_words(self) -> str:
         """The node's state for display. A killed or crashed node is ``down (killed)`` or ``down (crashed)``."""
-        return f"down ({self.state})" if self.life in (Life.KILLED, Life.CRASHED) else self.state
+        return f"down ({self.state})" if self.life in (ProcessState.KILLED, ProcessState.CRASHED) else self.state
 
     @property
     def pid(self) -> int | None:

@@ -13,7 +13,7 @@ from gostore.client.connection import TIMEOUT_S, Connection
 from gostore.client.keyvalue import RemoteKeyValue
 from gostore.client.watch import Watch
 from gostore.core.blocks import Block
-from gostore.core.keyvalue import SCAN_LIMIT_MAX, Committed, Entry, Value, Write
+from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Value, Write
 from gostore.core.transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
 from gostore.core.twins import Runner, SyncTwins, sync_iterator_twin, sync_twin
 
@@ -79,7 +79,7 @@ class TransactionHandle(SyncTwins):
         """Delete an object, or a part of it. It need not exist."""
         self._transaction.delete(container, key, path)
 
-    async def commit(self) -> Committed:
+    async def commit(self) -> CommitResult:
         """Commit all writes atomically and return the new versions.
 
         Raises :class:`Conflict`; then nothing was written.

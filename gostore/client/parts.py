@@ -38,7 +38,7 @@ CHUNKS_MAX: Final = 4096
 """The maximum number of chunks whose owners are looked up in one request."""
 
 
-class Piece(NamedTuple):
+class ReadRange(NamedTuple):
     """A byte range of a file that is read with one request.
 
     ``parts`` lists the chunk slices that make up the range, each as ``[chunk, chunk size, from, to]``. It is empty if
@@ -62,7 +62,7 @@ async def owners_of(connection: Connection, header: Mapping[str, Any], size: int
     return owners
 
 
-def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str, list[str]]) -> Iterator[Piece]:
+def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str, list[str]]) -> Iterator[ReadRange]:
     """Split the bytes from ``start`` to ``end`` of a file into ranges. ``owners`` comes from :func:`owners_of`."""
     chunks = iter(header["chunks"])
     key, length, low = "", 0, 0  # The chunk in which the previous range ended, and its offset in the file.
@@ -80,10 +80,10 @@ def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str,
         nodes = Counter(node for part in parts for node in owners.get(part[0], ()))
         best = [node for node, count in nodes.items() if count == max(nodes.values())]
         node = best[number % len(best)] if best else None
-        yield Piece(first, last - first, parts if by_chunks else [], node)
+        yield ReadRange(first, last - first, parts if by_chunks else [], node)
 
 
-async def read_parts(connection: Connection, piece: Piece, via: str | None) -> bytes | memoryview | None:
+async def read_parts(connection: Connection, piece: ReadRange, via: str | None) -> bytes | memoryview | None:
     """Read a range by the names of its chunks, or return None if the caller must read it by path.
 
     Raises the same errors as :meth:`Connection.call`.

@@ -12,7 +12,7 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 
-async def in_order(
+async def map_in_order(
     items: Iterable[T], work: Callable[[T], Coroutine[Any, Any, R]], in_flight: int
 ) -> AsyncGenerator[R, None]:
     """Yield the results of ``work`` in the order of ``items``, running up to ``in_flight`` tasks ahead.
@@ -29,10 +29,10 @@ async def in_order(
             await asyncio.wait([running[0]])
             yield running.popleft().result()
     finally:
-        await end_all(running)
+        await cancel_and_wait(running)
 
 
-async def as_done(
+async def map_as_completed(
     items: Iterable[T], work: Callable[[T], Coroutine[Any, Any, R]], in_flight: int
 ) -> AsyncGenerator[R, None]:
     """Yield the results of ``work`` in completion order, with at most ``in_flight`` tasks running.
@@ -53,10 +53,10 @@ async def as_done(
                 del running[task]
                 yield task.result()
     finally:
-        await end_all(running)
+        await cancel_and_wait(running)
 
 
-async def end_all(running: Collection[asyncio.Task[Any]]) -> None:
+async def cancel_and_wait(running: Collection[asyncio.Task[Any]]) -> None:
     """Cancel the tasks and wait until they have finished."""
     for task in running:
         task.cancel()

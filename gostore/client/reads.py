@@ -7,8 +7,8 @@ from contextlib import aclosing
 from typing import Any, Final, TypeVar
 
 from gostore.client.connection import Connection
-from gostore.client.pool import as_done
-from gostore.client.together import groups
+from gostore.client.pool import map_as_completed
+from gostore.client.together import batch_small_files
 from gostore.client.writes import Header, stored_path
 
 T = TypeVar("T")
@@ -43,7 +43,8 @@ async def read_together(connection: Connection, paths: Sequence[str]) -> list[Kn
 
 
 def folder_of(path: Any) -> tuple[str, int] | None:
-    """Return the batching key of a path for :func:`groups`, ``(directory, 0)``, or None if it cannot be batched.
+    """Return the batching key of a path for :func:`batch_small_files`, ``(directory, 0)``, or None if it cannot be
+    batched.
 
     The size is given as 0 because it is not known before the read.
     """
@@ -74,6 +75,6 @@ async def read_each(
         for item, prefetched in zip(group, results, strict=True):
             await use(item, prefetched)
 
-    async with aclosing(as_done(groups(items, folder_and_size), work, in_flight)) as done:
+    async with aclosing(map_as_completed(batch_small_files(items, folder_and_size), work, in_flight)) as done:
         async for _ in done:
             pass

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from gostore.client.connection import Connection, client_env
-from gostore.client.diagnosis import any_listens, may_run, not_running, why_silent
+from gostore.client.diagnosis import any_listens, explain_unreachable, may_be_running, not_running_message
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
 from gostore.client.retire import retire
@@ -127,11 +127,16 @@ class StoreClient(SyncTwins):
         addresses = [*target.seeds, *target.members.values()]
         try:
             # Without a local lock, the nodes may still run on other machines, or the cluster may be starting.
-            if root is not None and not may_run(root) and not await any_listens(addresses) and not may_run(root):
-                raise Unreachable(not_running(root))
+            if (
+                root is not None
+                and not may_be_running(root)
+                and not await any_listens(addresses)
+                and not may_be_running(root)
+            ):
+                raise Unreachable(not_running_message(root))
             await connection.refresh(CONNECT_TIMEOUT_S)
         except Timeout as error:
-            why = await why_silent(addresses)
+            why = await explain_unreachable(addresses)
             raise Timeout(f"no node of the cluster answers: {why}", definite=True) from error
 
     async def close(self) -> None:

@@ -31,7 +31,7 @@ class _Route(NamedTuple):
     leaders: tuple[str | None, ...]
 
 
-class Routes:
+class LeaderCache:
     """Caches the leader of each shard, per container, for one connection."""
 
     def __init__(self, connection: Connection) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from gostore.client.newest import newest
+from gostore.client.newest import newest_reporter
 from gostore.core.pace import ADVICE
 
 SCHEMA_VERSION = 2
@@ -50,7 +50,7 @@ def snapshot(
     answered = {fact.name: fact.status for fact in facts if fact.status and not fact.stale}
     fresh = list(answered.values())
     # If no node replies, use the last known statuses.
-    newest_node = newest(answered or known)
+    newest_node = newest_reporter(answered or known)
     about: Mapping[str, Any] = known[newest_node] if newest_node is not None else {}
     repairs = [status["repair"] for status in fresh]
     return {

@@ -25,7 +25,7 @@ _ODD: Final = re.compile(r'[\x00-\x1f<>:"\\|?*]|[. ]$|^(con|prn|aux|nul|com\d|lp
 """Matches the file names that Windows does not allow."""
 
 
-def refused(folder: bytes, paths: Iterable[str]) -> dict[str, str]:
+def find_unstorable_names(folder: bytes, paths: Iterable[str]) -> dict[str, str]:
     """Return the paths that the disk of ``folder`` cannot store, each with the reason.
 
     ``paths`` are relative paths in the cluster. A path is rejected if its name is not allowed or collides with an
@@ -33,7 +33,7 @@ def refused(folder: bytes, paths: Iterable[str]) -> dict[str, str]:
     """
     alike: dict[tuple[str, str], list[str]] = {}
     for path in paths:
-        alike.setdefault(without_case(path), []).append(path)
+        alike.setdefault(collision_key(path), []).append(path)
     suspects = [group for group in alike.values() if len(group) > 1 or _ODD.search(group[0].rpartition("/")[2])]
     rejected: dict[str, str] = {}
     if suspects:
@@ -47,7 +47,7 @@ def refused(folder: bytes, paths: Iterable[str]) -> dict[str, str]:
     return rejected
 
 
-def as_stored(here: Iterable[Entry], there: Iterable[str]) -> dict[str, Entry]:
+def match_stored_spelling(here: Iterable[Entry], there: Iterable[str]) -> dict[str, Entry]:
     """Map local entries to their paths in the cluster, with each directory before its content.
 
     A case-insensitive disk treats ``README`` and ``readme`` as one file and may list either name. The spelling that the
@@ -59,11 +59,11 @@ def as_stored(here: Iterable[Entry], there: Iterable[str]) -> dict[str, Entry]:
         return listed
     by_path: dict[str, Entry] = {}
     folders = {"": ""}
-    alike = {without_case(path): path for path in reversed(stored)}
+    alike = {collision_key(path): path for path in reversed(stored)}
     for entry in listed.values():
         parent, slash, name = entry.path.rpartition("/")
         path = f"{folders[parent]}{slash}{name}"
-        if path not in stored and (other := alike.get(without_case(path))):
+        if path not in stored and (other := alike.get(collision_key(path))):
             spelled = other.rpartition("/")[2]
             if f"{parent}{slash}{spelled}" not in listed and _is_same_file(entry, spelled):
                 path = other
@@ -73,7 +73,7 @@ def as_stored(here: Iterable[Entry], there: Iterable[str]) -> dict[str, Entry]:
     return by_path
 
 
-def without_case(path: str) -> tuple[str, str]:
+def collision_key(path: str) -> tuple[str, str]:
     """Return a path's directory and its name in a case-folded, Unicode-normalized form, for detecting collisions."""
     parent, _, name = path.rpartition("/")
     return parent, unicodedata.normalize("NFC", name).casefold()

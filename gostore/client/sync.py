@@ -18,21 +18,21 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.client.listings import Listed, list_tree
+from gostore.client.listings import ListedEntry, list_tree
 from gostore.client.local import (
     Entry,
     Local,
-    Skipped,
+    SkippedEntries,
     apply,
     make_link,
-    may_fill,
+    may_write_cluster_data,
     remove,
     scan,
     set_aside,
-    unlocking,
+    temporarily_writable,
 )
 from gostore.client.reads import Known, read_each
-from gostore.client.spelling import as_stored, refused, without_case
+from gostore.client.spelling import collision_key, find_unstorable_names, match_stored_spelling
 from gostore.client.together import SMALL_SIZE_BYTES
 from gostore.client.trees import CHANGED, GONE, Progress, get_file, log, make_directories, make_folder, store_files
 from gostore.core import names
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(slots=True)
-class Plan:
+class SyncPlan:
     """The steps of a synchronization, as relative paths: delete ``drop``, create ``folders``, then copy ``copy``.
 
     ``blocked``: paths at which the target has an entry of another kind that cannot be replaced, because deleting is not
@@ -60,13 +60,13 @@ class Plan:
         return {"copied": len(self.copy), "deleted": len(self.drop), "same": self.same}
 
 
-async def tree_of(fs: FsHandle, path: str) -> dict[str, Listed]:
+async def tree_of(fs: FsHandle, path: str) -> dict[str, ListedEntry]:
     """Return all entries below a directory of the cluster by relative path, each directory before its content.
 
     Raises :class:`NotFound` and :class:`NotADirectory` for ``path`` itself. Entries that are deleted during the listing
     are omitted.
     """
-    tree: dict[str, Listed] = {}
+    tree: dict[str, ListedEntry] = {}
     stack = [""]
     top = names.from_text(path)
     listed = await list_tree(fs, top)
@@ -102,7 +102,7 @@ SCANNED_AT_ONCE: Final = 200
 """The number of local entries to scan before yielding to the event loop, so that replies from nodes are processed."""
 
 
-def _may_have_changed(local: Entry, entry: Listed, *, upload: bool) -> bool:
+def _may_have_changed(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
     """Return whether the source may have changed since the copy was written, despite an equal modification time.
 
     This compares the local ``ctime``, which programs cannot set, with the time of the write in the cluster.
@@ -111,7 +111,7 @@ def _may_have_changed(local: Entry, entry: Listed, *, upload: bool) -> bool:
     return (difference_s if upload else -difference_s) > -CLOCKS_APART_S
 
 
-def _same(local: Entry, entry: Listed, *, upload: bool) -> bool:
+def _same(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
     """Return whether a local entry and a cluster entry of the same kind are equal, so that no copy is needed."""
     status = local.status
     mode = status.st_mode & 0o777
@@ -143,20 +143,20 @@ def _readable(local: Entry) -> bool:
 
 def plan(
     here: Mapping[str, Entry],
-    there: Mapping[str, Listed],
+    there: Mapping[str, ListedEntry],
     *,
     upload: bool,
     delete: bool,
     unread: Iterable[str] = (),
-) -> Plan:
+) -> SyncPlan:
     """Compare the local tree ``here`` with the cluster's tree ``there``, and return the steps that synchronize them.
 
     ``upload``: change the cluster instead of the local directory. ``unread``: local paths whose content is unknown.
     Nothing at or below them is deleted, nor is a local directory that contains one of them.
     """
-    steps = Plan()
-    source: Mapping[str, Entry | Listed] = here if upload else there
-    target: Mapping[str, Entry | Listed] = there if upload else here
+    steps = SyncPlan()
+    source: Mapping[str, Entry | ListedEntry] = here if upload else there
+    target: Mapping[str, Entry | ListedEntry] = there if upload else here
     unreadable = dict.fromkeys(unread)
     ancestors = {path[:end]: None for path in unreadable for end, character in enumerate(path) if character == "/"}
 
@@ -203,12 +203,12 @@ def _unstorable(source: bytes, here: Mapping[str, Entry], there: Iterable[str]) 
     missing = [relative for relative in there if relative not in here]
     if not missing:
         return {}
-    impossible = refused(source, [*(relative for relative in there if relative in here), *missing])
-    reasons = {without_case(relative): why for relative, why in impossible.items()}
-    return {relative: reasons[key] for relative in missing if (key := without_case(relative)) in reasons}
+    impossible = find_unstorable_names(source, [*(relative for relative in there if relative in here), *missing])
+    reasons = {collision_key(relative): why for relative, why in impossible.items()}
+    return {relative: reasons[key] for relative in missing if (key := collision_key(relative)) in reasons}
 
 
-async def _scanned(source: Local, skipped: Skipped) -> list[Entry]:
+async def _scanned(source: Local, skipped: SkippedEntries) -> list[Entry]:
     """Scan a local directory tree, yielding to the event loop regularly so that the cluster's listing proceeds."""
     entries = []
     for entry in scan(source, skipped):
@@ -224,7 +224,7 @@ async def upload(
     """Make a directory in the cluster equal to a local directory. See :meth:`FsHandle.sync_up`."""
     if not os.path.isdir(source):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory")
-    skipped = Skipped(log.warning)
+    skipped = SkippedEntries(log.warning)
     listing = asyncio.ensure_future(tree_of(fs, path))
     try:
         scanned = await _scanned(source, skipped)
@@ -233,7 +233,7 @@ async def upload(
         there = {}
     finally:
         listing.cancel()
-    here = as_stored(scanned, there)
+    here = match_stored_spelling(scanned, there)
     hidden = _unstorable(os.fsencode(source), here, there) if delete else {}
     for relative, why in hidden.items():
         skipped.add(f"{path.rstrip('/')}/{relative}", f"not deleted: {why}")
@@ -259,14 +259,14 @@ async def download(
     fs: FsHandle, path: str, target: Local, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
     """Make a local directory equal to a directory in the cluster. See :meth:`FsHandle.sync_down`."""
-    skipped = Skipped(log.warning)
+    skipped = SkippedEntries(log.warning)
     there = await tree_of(fs, path)
     root = os.fsencode(target)
-    here = as_stored(scan(root, skipped) if os.path.isdir(root) else (), there)
+    here = match_stored_spelling(scan(root, skipped) if os.path.isdir(root) else (), there)
     for tree in (here, there):
         for relative in [relative for relative in tree if relative in skipped.kept or _below(relative, skipped.kept)]:
             del tree[relative]
-    for relative, why in refused(root, sorted(there, key=lambda relative: relative not in here)).items():
+    for relative, why in find_unstorable_names(root, sorted(there, key=lambda relative: relative not in here)).items():
         skipped.add(f"{path.rstrip('/')}/{relative}", why)
         for hidden in [other for other in there if other == relative or other.startswith(f"{relative}/")]:
             del there[hidden]
@@ -314,9 +314,9 @@ async def download(
         await read_each(fs._connection, todo.copy, file, fetch, in_flight)
 
     if not dry_run:
-        may_fill(root)
+        may_write_cluster_data(root)
         make_folder(root, skipped, top=True, whole=True)
-        with unlocking() as unlock:
+        with temporarily_writable() as unlock:
             for relative in sorted({*todo.drop, *todo.folders, *todo.copy}):
                 unlock(os.path.dirname(local(relative)))
             await change()

@@ -17,7 +17,7 @@ from typing import Any, Generic, TypeVar
 
 from gostore.client.interrupts import explain, wake_on_signals
 from gostore.core.errors import Unavailable
-from gostore.core.tracebacks import fold
+from gostore.core.tracebacks import hide_internal_frames
 from gostore.system.loops import new_loop
 
 T = TypeVar("T")
@@ -95,7 +95,7 @@ class ClientThread:
             coroutine.close()
             raise RuntimeError("a _sync method was called on gostore's own thread; await the coroutine instead")
         wake_on_signals()
-        waiting = _Waiting(coroutine)
+        waiting = _BlockingCall(coroutine)
         try:
             self.loop.call_soon_threadsafe(waiting.start)
             while not waiting.done.acquire(timeout=SIGNAL_CHECK_S):
@@ -107,7 +107,7 @@ class ClientThread:
         return waiting.result()
 
 
-class _Waiting(Generic[T]):
+class _BlockingCall(Generic[T]):
     """An interrupt-safe future for a coroutine that runs on the client thread while another thread blocks on it.
 
     ``concurrent.futures`` is not safe against interrupts: one that arrives just before its wait is not noticed until
@@ -135,7 +135,7 @@ class _Waiting(Generic[T]):
         try:
             return self._task.result()
         except BaseException as error:
-            fold(error)
+            hide_internal_frames(error)
             raise
 
 

@@ -36,7 +36,9 @@ class SmallFile:
 
     @classmethod
     def of(cls, path: str, content: Content) -> Self:
-        """Load content for which :func:`place_of` returns a size. Raises :class:`BadRequest` if it cannot be read."""
+        """Load content for which :func:`directory_and_size` returns a size. Raises :class:`BadRequest` if it cannot be
+        read.
+        """
         if isinstance(content, str):
             return cls(path, content.encode())
         if isinstance(content, bytes | bytearray | memoryview):
@@ -45,7 +47,7 @@ class SmallFile:
             return cls(path, source.read(), attributes=attributes(os.fstat(source.fileno())))
 
 
-def place_of(file: tuple[str, Content]) -> tuple[str, int] | None:
+def directory_and_size(file: tuple[str, Content]) -> tuple[str, int] | None:
     """Return the directory and size of a ``(path, content)`` pair, or None if the size is not known in advance."""
     path, content = file
     if isinstance(content, os.PathLike):
@@ -58,7 +60,7 @@ def place_of(file: tuple[str, Content]) -> tuple[str, int] | None:
     return None if size is None else (path.rpartition("/")[0], size)
 
 
-def groups(items: Iterable[T], place: Callable[[T], tuple[str, int] | None]) -> Iterator[list[T]]:
+def batch_small_files(items: Iterable[T], place: Callable[[T], tuple[str, int] | None]) -> Iterator[list[T]]:
     """Split the items into batches of consecutive small files of one directory, keeping their order.
 
     ``place`` returns the directory and size of an item, or None if the item cannot be batched.

@@ -13,28 +13,28 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.client.folders import make_together
-from gostore.client.listings import Listed, list_tree
+from gostore.client.folders import mkdir_in_batches
+from gostore.client.listings import ListedEntry, list_tree
 from gostore.client.local import (
     LINK_TYPE,
     OF_A_CLUSTER,
     Entry,
     Local,
-    Skipped,
+    SkippedEntries,
     apply,
+    atomic_replace,
     attributes,
     holds_cluster,
     is_stream,
     make_link,
-    may_fill,
-    replacing,
+    may_write_cluster_data,
     scan,
-    unlocking,
+    temporarily_writable,
 )
-from gostore.client.pool import as_done
+from gostore.client.pool import map_as_completed
 from gostore.client.reads import Known, read_each
-from gostore.client.spelling import refused
-from gostore.client.together import SMALL_SIZE_BYTES, SmallFile, groups
+from gostore.client.spelling import find_unstorable_names
+from gostore.client.together import SMALL_SIZE_BYTES, SmallFile, batch_small_files
 from gostore.client.writes import write_options
 from gostore.core import names
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
@@ -67,7 +67,7 @@ async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, pr
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
     await fs.mkdir(path)
     base = names.from_text(path).rstrip("/")
-    skipped = Skipped(log.warning)
+    skipped = SkippedEntries(log.warning)
     entries = list(scan(source, skipped))
     await make_directories(fs, base, [entry for entry in entries if entry.kind == "dir"], skipped, in_flight=in_flight)
     others = [entry for entry in entries if entry.kind != "dir"]
@@ -76,7 +76,7 @@ async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, pr
 
 
 @dataclass(slots=True)
-class Stored:
+class UploadTotals:
     """The numbers of files, links and bytes that an upload has stored in the cluster."""
 
     files: int = 0
@@ -86,10 +86,10 @@ class Stored:
 
 
 async def store_files(
-    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: Skipped, *, in_flight: int, progress: Progress
-) -> Stored:
+    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int, progress: Progress
+) -> UploadTotals:
     """Upload local files and symbolic links below ``base``. Their directories must already exist in the cluster."""
-    stored = Stored()
+    stored = UploadTotals()
 
     async def store_group(group: list[Entry]) -> None:
         small = _read_small(base, group) if len(group) > 1 else None
@@ -127,7 +127,7 @@ async def store_files(
     def folder_and_size(entry: Entry) -> tuple[str, int]:
         return entry.path.rpartition("/")[0], entry.status.st_size
 
-    async with aclosing(as_done(groups(entries, folder_and_size), store_group, in_flight)) as done:
+    async with aclosing(map_as_completed(batch_small_files(entries, folder_and_size), store_group, in_flight)) as done:
         async for _ in done:
             pass
     return stored
@@ -159,7 +159,7 @@ def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
 
 
 async def make_directories(
-    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: Skipped, *, in_flight: int
+    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int
 ) -> None:
     """Create the counterparts of local directories below ``base`` in the cluster.
 
@@ -168,7 +168,7 @@ async def make_directories(
     wanted = {f"{base}/{entry.path}": entry for entry in entries}
     folders = {path: write_options(**attributes(entry.status)) for path, entry in wanted.items()}
     levels: dict[int, list[str]] = {}
-    for path in await make_together(fs._connection(), folders):
+    for path in await mkdir_in_batches(fs._connection(), folders):
         levels.setdefault(path.count("/"), []).append(path)
 
     async def make(path: str) -> None:
@@ -179,16 +179,16 @@ async def make_directories(
             skipped.add(entry.local, error.message)
 
     for _, level in sorted(levels.items()):
-        async with aclosing(as_done(level, make, in_flight)) as done:
+        async with aclosing(map_as_completed(level, make, in_flight)) as done:
             async for _ in done:
                 pass
 
 
 async def get_tree(fs: FsHandle, path: str, target: Local, *, in_flight: int, progress: Progress) -> dict[str, Any]:
     """Download the directory tree at ``path`` into a local directory. See :meth:`FsHandle.get_tree`."""
-    skipped = Skipped(log.warning)
+    skipped = SkippedEntries(log.warning)
     folders: list[tuple[bytes, dict[str, Any]]] = []
-    with unlocking() as unlock:
+    with temporarily_writable() as unlock:
         total = await _get_tree(fs, names.from_text(path), target, folders, skipped, unlock, in_flight, progress)
     for local, header in reversed(folders):  # Do this last, as the restored mode may make a directory read-only.
         apply(local, header)
@@ -200,15 +200,15 @@ async def _get_tree(
     top: str,
     target: Local,
     folders: list[tuple[bytes, dict[str, Any]]],
-    skipped: Skipped,
+    skipped: SkippedEntries,
     unlock: Callable[[bytes], None],
     in_flight: int,
     progress: Progress,
 ) -> dict[str, Any]:
     """Download a tree, but defer the permissions and times of its directories by appending them to ``folders``."""
-    files: list[tuple[str, bytes, Listed]] = []
+    files: list[tuple[str, bytes, ListedEntry]] = []
     root = os.fsencode(target)
-    into_cluster = may_fill(root)
+    into_cluster = may_write_cluster_data(root)
     stack = [(top, root, await fs.header(top))]
     listed = await list_tree(fs, top)
     while stack:
@@ -220,7 +220,7 @@ async def _get_tree(
             continue
         unlock(local)
         folders.append((local, header))
-        impossible = refused(local, [entry.name for entry in entries])
+        impossible = find_unstorable_names(local, [entry.name for entry in entries])
         for entry in entries:
             child = f"{folder.rstrip('/')}/{entry.name}"
             copy = os.path.join(local, names.to_local(entry.name))
@@ -232,7 +232,7 @@ async def _get_tree(
                 files.append((child, copy, entry))
     total = {"files": 0, "bytes": 0}
 
-    async def fetch(file: tuple[str, bytes, Listed], known: Known) -> None:
+    async def fetch(file: tuple[str, bytes, ListedEntry], known: Known) -> None:
         child, local, entry = file
         try:
             if os.path.isdir(local) and (not os.path.islink(local) or (not into_cluster and holds_cluster(local))):
@@ -260,7 +260,7 @@ async def _get_tree(
     return total
 
 
-def make_folder(local: bytes, skipped: Skipped, *, top: bool, whole: bool) -> bool:
+def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool) -> bool:
     """Create a local directory for a download. Return False, and record the reason, if it must be skipped.
 
     ``top``: this is the directory that the user named; it may be a symbolic link, and a failure raises
@@ -288,7 +288,7 @@ async def get_file(
     """Download one file and return its size (see :meth:`FsHandle.get`). ``known``: its prefetched header and data."""
     if known is not None:
         header, data = known
-        with replacing(target, header, follow=follow) as out:
+        with atomic_replace(target, header, follow=follow) as out:
             out.write(data)
         progress(len(data))
         return len(data)
@@ -304,7 +304,7 @@ async def get_file(
 async def _get_file(fs: FsHandle, path: str, target: Local, progress: Progress, follow: bool) -> int:
     async with aclosing(fs._pieces(path)) as pieces:
         header, piece = await anext(pieces)  # Fail before any local file is touched.
-        with replacing(target, header, follow=follow) as out:
+        with atomic_replace(target, header, follow=follow) as out:
             size = out.write(piece)
             progress(size)
             async for _, piece in pieces:

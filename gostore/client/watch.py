@@ -71,7 +71,7 @@ PAUSE_S: Final = (0.02, 0.5)
 
 
 @dataclass(slots=True)
-class _Trouble:
+class _ShardRetry:
     """The retry state of a shard whose requests are failing.
 
     ``asked_s`` is the time spent on retries up to ``last_s``, the loop time of the last failure.
@@ -121,7 +121,7 @@ class Watch(SyncTwins):
         self._leaders: dict[int, str] = {}
         self._free: dict[int, None] = {}
         """The shards that have no request in flight."""
-        self._retries: dict[int, _Trouble] = {}
+        self._retries: dict[int, _ShardRetry] = {}
         """The retry state of each shard whose last request failed."""
         self._tasks: dict[asyncio.Task[None], None] = {}
         self._answers: deque[tuple[str, list[int], list[Any] | GoStoreError]] = deque()
@@ -387,7 +387,7 @@ class Watch(SyncTwins):
             self._error = self._gap(error) if isinstance(error, Compacted) else error
             return
         now_s = asyncio.get_running_loop().time()
-        retry = self._retries.setdefault(shard, _Trouble(error, now_s))
+        retry = self._retries.setdefault(shard, _ShardRetry(error, now_s))
         retry.attempts += 1
         # A longer gap is time in which the program was not waiting, and does not count.
         retry.asked_s += min(now_s - retry.last_s, PAUSE_S[1] + ANSWER_S)

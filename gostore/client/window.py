@@ -34,7 +34,7 @@ THROTTLED: Final = frozenset((("fs", "store"), ("fs", "write"), ("db", "commit")
 """The ``(service, function)`` pairs that the write window limits: the writes that do not wait for another call."""
 
 
-class Window:
+class WriteWindow:
     """Limits the writes that one connection has in flight.
 
     The limit grows while replies are fast and halves when they are slow.

@@ -34,7 +34,7 @@ from gostore.cluster.view import (
     RingSpec,
     View,
     changes_between,
-    found,
+    initial_shard_members,
     shard_key,
 )
 from gostore.cluster.watchers import Watcher, Watchers
@@ -68,7 +68,7 @@ __all__ = [
     "changes_between",
     "check_placement",
     "diff",
-    "found",
+    "initial_shard_members",
     "is_legal",
     "merge",
     "node_of",

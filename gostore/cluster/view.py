@@ -337,7 +337,7 @@ def shard_key(shard: int) -> bytes:
     return b"shard:%d" % shard
 
 
-def found(view: View, shards: int) -> Founders:
+def initial_shard_members(view: View, shards: int) -> Founders:
     """Choose the initial members of each shard's Raft group: the shard's owners on the global ring of this view.
 
     ``shards`` is the number of shards. If a user-defined placement raises, the default ring is used instead, so that
@@ -346,7 +346,7 @@ def found(view: View, shards: int) -> Founders:
     try:
         owners = [view.ring().owners(shard_key(shard)) for shard in range(shards)]
     except PolicyError:
-        return found(replace(view, policy=None), shards)
+        return initial_shard_members(replace(view, policy=None), shards)
     # Use replica names, so that a node that returns with an empty disk does not bootstrap a group a second time.
     return tuple(tuple(view.members[name].replica for name in names) for names in owners)
 

@@ -15,7 +15,7 @@ from gostore.comm.directory import Directory
 from gostore.comm.dispatch import Answer, Dispatcher, Job, error_answer
 from gostore.comm.outbox import Outbox
 from gostore.comm.peers import NOWHERE, Peer
-from gostore.comm.requests import Requests
+from gostore.comm.requests import RpcClient
 from gostore.comm.service import Call
 from gostore.comm.wire import HELLO_ACK, POKE, REFUSED, REQUEST, UNSEEN, WORKING, Frame, Identity, Origin, Packet
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Unavailable
@@ -41,7 +41,7 @@ Nodes use them to find out which of the two clusters was created by mistake.
 """
 
 
-class _Redirected:
+class _RedirectedRequest:
     """The reply cache's entry for a redirected request. It holds the call that forwarded the request."""
 
     __slots__ = ("call",)
@@ -50,7 +50,7 @@ class _Redirected:
         self.call = call
 
 
-class Answers:
+class RpcServer:
     """Handles the hellos, requests and casts that arrive at one incarnation of an endpoint, and sends the replies."""
 
     def __init__(
@@ -60,7 +60,7 @@ class Answers:
         limits: CallLimits,
         outbox: Outbox,
         directory: Directory,
-        requests: Requests,
+        requests: RpcClient,
         dispatcher: Dispatcher,
         cast_timeout_s: float,
         endpoint: Endpoint,
@@ -164,9 +164,9 @@ class Answers:
             message = f"{self._name} has no record of this request any more; it may have happened"
             self._send_answer(origin, error_answer(Forgotten(message)))
         elif verdict == calls.RESEND:
-            if isinstance(kept, _Redirected) and kept.call.payload.error is not None:
+            if isinstance(kept, _RedirectedRequest) and kept.call.payload.error is not None:
                 self.refer(origin, kept.call.payload.error)
-            elif isinstance(kept, _Redirected):
+            elif isinstance(kept, _RedirectedRequest):
                 self._requests.act(self._requests.caller.nudge(kept.call, self._loop.time()), kept.call)
             else:
                 self._send_answer(origin, kept)
@@ -174,7 +174,7 @@ class Answers:
     def _release(self) -> None:
         released, self.callee.released = self.callee.released, []
         for answer in released:
-            if isinstance(answer, _Redirected):
+            if isinstance(answer, _RedirectedRequest):
                 self._requests.end(answer.call)
 
     async def _room(self, job: Job) -> None:
@@ -236,4 +236,4 @@ class Answers:
                 self._dispatcher.fail(job, error)
                 return
             self._outbox.count("redirects")
-            self.callee.finish(job.session, frame.id, _Redirected(call), _REDIRECTED_SIZE_BYTES)
+            self.callee.finish(job.session, frame.id, _RedirectedRequest(call), _REDIRECTED_SIZE_BYTES)

@@ -95,7 +95,7 @@ class CallLimits:
     answers_kept_max: int
 
 
-class Conversation:
+class CalleeState:
     """A caller's state for one callee: session, pending calls and reply times. ``session`` is 0 while unknown."""
 
     __slots__ = (
@@ -155,7 +155,7 @@ class OutCall:
         "wait_s",
     )
 
-    def __init__(self, request_id: int, conversation: Conversation, deadline_s: float, attempts: int) -> None:
+    def __init__(self, request_id: int, conversation: CalleeState, deadline_s: float, attempts: int) -> None:
         self.id = request_id
         self.conversation = conversation
         self.deadline_s = deadline_s
@@ -210,7 +210,7 @@ class Caller:
         self._next_id += 1
         return request_id
 
-    def acknowledged_below(self, conversation: Conversation) -> int:
+    def acknowledged_below(self, conversation: CalleeState) -> int:
         """Return the cumulative acknowledgement for a callee: no reply to a request below this id is awaited."""
         for first in conversation.calls:
             return first
@@ -218,7 +218,7 @@ class Caller:
 
     def start(
         self,
-        conversation: Conversation,
+        conversation: CalleeState,
         now_s: float,
         deadline_s: float,
         attempts: int | None = None,
@@ -291,7 +291,7 @@ class Caller:
         """The interval, in seconds, after which an unanswered hello is retransmitted."""
         return self._limits.attempt_timeout_s / 2
 
-    def greeting(self, conversation: Conversation, now_s: float) -> int:
+    def greeting(self, conversation: CalleeState, now_s: float) -> int:
         """Return the id of the hello to send now, or 0 if the last hello was sent too recently."""
         if now_s - conversation.hello_s < self.hello_wait_s:
             return 0
@@ -302,7 +302,7 @@ class Caller:
         return conversation.hello_id
 
     def greeted(
-        self, conversation: Conversation, hello_id: int, incarnation: int, session: int, now_s: float
+        self, conversation: CalleeState, hello_id: int, incarnation: int, session: int, now_s: float
     ) -> tuple[list[OutCall], list[OutCall]]:
         """Handle the reply to a hello. Return the calls lost with the previous session, and the calls to send now.
 
@@ -317,14 +317,14 @@ class Caller:
         conversation.session = session
         return lost, [call for call in conversation.calls.values() if not call.bound]
 
-    def met(self, conversation: Conversation, incarnation: int) -> list[OutCall]:
+    def met(self, conversation: CalleeState, incarnation: int) -> list[OutCall]:
         """Record the callee's incarnation. Return the calls lost with the previous one, which fail as Forgotten."""
         if incarnation == conversation.incarnation:
             return []
         conversation.incarnation = incarnation
         return self.lost(conversation)
 
-    def lost(self, conversation: Conversation) -> list[OutCall]:
+    def lost(self, conversation: CalleeState) -> list[OutCall]:
         """Handle the callee's loss of the session. End and return the calls bound to it, which fail as Forgotten."""
         conversation.session = 0
         ended = [call for call in conversation.calls.values() if call.bound]
@@ -368,7 +368,7 @@ class Caller:
         # A request stays bound to its session. If the session had been lost, the call would have ended.
         return SEND if call.bound or call.conversation.fresh(now_s) else HELLO
 
-    def _first_wait_s(self, conversation: Conversation) -> float:
+    def _first_wait_s(self, conversation: CalleeState) -> float:
         base_s = self._limits.attempt_timeout_s
         usual_s = conversation.usual_s + DEVIATIONS * conversation.deviation_s
         return min(max(self._pace.at_least(base_s, DELAYS), usual_s), base_s * BACKOFF_MAX)
@@ -387,7 +387,7 @@ class Caller:
         heapq.heappush(self._due, (when, call.id))
 
 
-class Shelf:
+class ReplyCache:
     """Tracks the cached replies of all sessions in order of completion, and enforces their common size limit."""
 
     __slots__ = ("_order", "size_bytes")
@@ -432,7 +432,7 @@ class Session:
         "running",
     )
 
-    def __init__(self, incarnation: int, number: int, shelf: Shelf) -> None:
+    def __init__(self, incarnation: int, number: int, shelf: ReplyCache) -> None:
         self.incarnation = incarnation
         self.number = number
         self.acknowledged = 0
@@ -493,7 +493,7 @@ class Callee:
         self._kept_max = limits.answers_kept_max
         self._sessions: dict[str, Session] = {}
         self._last_session = 0
-        self._shelf = Shelf()
+        self._shelf = ReplyCache()
         self.released: list[Any] = []
         """Cached replies that callers have acknowledged since the driver last emptied this list."""
 

@@ -75,11 +75,11 @@ class Job:
         self.session = session
         self.deadline_s = deadline_s
         self.cause = cause
-        self.runtime: Runtime
+        self.runtime: ServiceRuntime
         self.function: Function
 
 
-class Runtime:
+class ServiceRuntime:
     """The runtime state of a registered service: its functions, its running and queued requests, and their size."""
 
     __slots__ = ("functions", "name", "requests", "running", "size_bytes", "waiting")
@@ -102,8 +102,8 @@ class Dispatcher:
         self._pace = pace
         self._size_max = message_size_bytes_max
         self._large_size_bytes = large_size_bytes
-        self._runtimes: dict[str, Runtime] = {}
-        self._routes: dict[bytes, tuple[Runtime, Function]] = {}
+        self._runtimes: dict[str, ServiceRuntime] = {}
+        self._routes: dict[bytes, tuple[ServiceRuntime, Function]] = {}
         self.at_once: dict[bytes, Function] = {}
         """The synchronous functions by route. They run immediately, without a task."""
         self.casts_failed = 0
@@ -142,7 +142,7 @@ class Dispatcher:
         name, functions = functions_of(service)
         if name in self._runtimes:
             raise ValueError(f"service {name!r} is registered twice at {self._env.name}")
-        runtime = self._runtimes[name] = Runtime(name, functions)
+        runtime = self._runtimes[name] = ServiceRuntime(name, functions)
         for function in functions.values():
             self._routes[function.name.encode()] = (runtime, function)
             if not function.waits:
@@ -184,7 +184,7 @@ class Dispatcher:
         if not any(runtime.running for runtime in self._runtimes.values() if runtime.name != SERVED_TO_THE_END):
             finished.set()
 
-    def _may_refuse(self, runtime: Runtime, job: Job) -> bool:
+    def _may_refuse(self, runtime: ServiceRuntime, job: Job) -> bool:
         """Return whether a stopping node may reject a job. Its own requests are part of work it has accepted."""
         return runtime.name != SERVED_TO_THE_END and job.origin.name != self._env.name
 

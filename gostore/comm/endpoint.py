@@ -21,7 +21,7 @@ from collections.abc import Sequence
 from typing import Any, Final, cast
 
 from gostore.comm import wire
-from gostore.comm.answers import Answers
+from gostore.comm.answers import RpcServer
 from gostore.comm.calls import CallLimits
 from gostore.comm.directory import Directory, Resolver
 from gostore.comm.dispatch import Dispatcher
@@ -30,7 +30,7 @@ from gostore.comm.outbox import RECONNECT_WAIT_S, Outbox, look_up
 from gostore.comm.packets import AES_256_GCM, CHACHA20_POLY1305, Codec, make_salt
 from gostore.comm.peers import Peer
 from gostore.comm.receiver import Receiver
-from gostore.comm.requests import Requests
+from gostore.comm.requests import RpcClient
 from gostore.comm.service import Reply, current_call
 from gostore.comm.transport import Datagrams, Stream
 from gostore.comm.wire import (
@@ -133,8 +133,8 @@ class Endpoint:
         # Created by start(), on the running loop.
         self._loop: asyncio.AbstractEventLoop
         self._outbox: Outbox
-        self._requests: Requests
-        self._answers: Answers
+        self._requests: RpcClient
+        self._answers: RpcServer
         self._receiver: Receiver
         self._my_packet: Packet
 
@@ -168,7 +168,7 @@ class Endpoint:
             env, self._codec, self.links, config.udp_size_bytes_max, config.udp_remote_size_bytes_max,
             self._directory.address_of, self._on_local, self._on_opened, self.pace, client=self._client,
         )  # fmt: skip
-        self._requests = Requests(
+        self._requests = RpcClient(
             env,
             self._limits,
             self._outbox,
@@ -176,7 +176,7 @@ class Endpoint:
             refer=self._refer,
             pace=self.pace,
         )
-        self._answers = Answers(
+        self._answers = RpcServer(
             env,
             self.incarnation,
             self._limits,

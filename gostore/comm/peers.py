@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Iterator, Sized
 from typing import Final
 
-from gostore.comm.calls import Conversation, Session
+from gostore.comm.calls import CalleeState, Session
 from gostore.comm.packets import PACKET_HEADER_SIZE_BYTES, STREAM_BIT, ReplayWindow
 from gostore.comm.transport import Stream
 from gostore.comm.wire import TAG_SIZE_BYTES, Frame, Identity
@@ -105,7 +105,7 @@ class Peer:
         self.founding = 0  # the founding id in its last hello; see Outbox.founding
         self.dialect: int | None = None
         self.link = 0
-        self.conversation = Conversation(name)
+        self.conversation = CalleeState(name)
         self.session: Session | None = None
         self.outbox: list[Sized] = []  # frames batched in this event loop iteration, from Codec.enclose
         self.casts = WaitingCasts()

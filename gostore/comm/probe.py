@@ -13,7 +13,7 @@ PROBE_S: Final = 1.0
 """Timeout of the diagnostic connection attempt. Longer: slow hosts count as reachable. Shorter: errors come sooner."""
 
 
-class Finding(Enum):
+class ProbeOutcome(Enum):
     """The outcome of a diagnostic TCP connection attempt."""
 
     CONNECTED = "connected"
@@ -22,31 +22,31 @@ class Finding(Enum):
     UNKNOWN_HOST = "unknown host"
 
 
-async def probe(address: Address) -> Finding:
+async def probe(address: Address) -> ProbeOutcome:
     """Try to connect to the address's TCP port, close the connection, and return the outcome."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(PROBE_S):
             transport, _ = await loop.create_connection(asyncio.Protocol, address.host, address.tcp_port)
     except socket.gaierror:
-        return Finding.UNKNOWN_HOST
+        return ProbeOutcome.UNKNOWN_HOST
     except ConnectionRefusedError:
-        return Finding.REFUSED
+        return ProbeOutcome.REFUSED
     except (OSError, TimeoutError):
-        return Finding.SILENT
+        return ProbeOutcome.SILENT
     transport.abort()
-    return Finding.CONNECTED
+    return ProbeOutcome.CONNECTED
 
 
-def explain(address: Address, finding: Finding, *, udp: bool) -> str:
+def explain(address: Address, finding: ProbeOutcome, *, udp: bool) -> str:
     """Return an error message with advice for a probe's outcome. ``udp`` means that a UDP reply was expected."""
     host, port = address.shown_host, address.tcp_port
     match finding:
-        case Finding.UNKNOWN_HOST:
+        case ProbeOutcome.UNKNOWN_HOST:
             return f"the host name {host} is unknown: check its spelling, or give its IP address"
-        case Finding.REFUSED:
+        case ProbeOutcome.REFUSED:
             return f"nothing listens at {host}:{port}: start the node there, or give its tcp_port"
-        case Finding.SILENT:
+        case ProbeOutcome.SILENT:
             return f"{host} does not answer: it is down, or a firewall closes its TCP port {port}"
         case _ if udp:
             return (

@@ -12,7 +12,7 @@ from gostore.comm.links import DELAYED_FRAMES_MAX, Links
 from gostore.comm.outbox import Outbox
 from gostore.comm.packets import VERSION, Codec
 from gostore.comm.peers import Peer
-from gostore.comm.transport import Inbound, Stream
+from gostore.comm.transport import InboundConnection, Stream
 from gostore.comm.wire import (
     BACK,
     HELLO,
@@ -54,7 +54,7 @@ class Receiver:
         self._size_max = message_size_bytes_max + PACKET_OVERHEAD_BYTES_MAX
         self._connections_max = connections_max
         self._loop = asyncio.get_running_loop()
-        self._inbound: dict[Inbound, None] = {}
+        self._inbound: dict[InboundConnection, None] = {}
         self._buffers = Buffers()
         self._delayed = 0
         self._last_serial = 0  # counts down, so that it never collides with the outbox's serials
@@ -80,9 +80,9 @@ class Receiver:
         for inbound in tuple(self._inbound):
             inbound.abort()
 
-    def make_inbound(self) -> Inbound:
+    def make_inbound(self) -> InboundConnection:
         """Create the asyncio protocol object for a connection that is about to be accepted."""
-        return Inbound(
+        return InboundConnection(
             self.on_packet,
             self._on_accepted,
             self._forget,
@@ -91,13 +91,13 @@ class Receiver:
             self._buffers,
         )
 
-    def make_reader(self, peer: Peer, lost: Callable[[], None]) -> Inbound:
+    def make_reader(self, peer: Peer, lost: Callable[[], None]) -> InboundConnection:
         """Create the protocol object that reads replies on a connection that this endpoint opened to ``peer``."""
 
         def arriving() -> None:
             peer.conversation.arriving_s = self._loop.time()
 
-        return Inbound(
+        return InboundConnection(
             self.on_packet,
             lambda _: not self._closed,
             lambda _: lost(),
@@ -108,10 +108,10 @@ class Receiver:
             arriving=arriving,
         )
 
-    def _forget(self, inbound: Inbound) -> None:
+    def _forget(self, inbound: InboundConnection) -> None:
         self._inbound.pop(inbound, None)
 
-    def _on_accepted(self, inbound: Inbound) -> bool:
+    def _on_accepted(self, inbound: InboundConnection) -> bool:
         if self._closed:
             return False
         if len(self._inbound) >= self._connections_max:
@@ -126,7 +126,7 @@ class Receiver:
             inbound.pause()
         return True
 
-    def on_packet(self, data: bytes | memoryview, host: str, inbound: Inbound | None, port: int = 0) -> bool:
+    def on_packet(self, data: bytes | memoryview, host: str, inbound: InboundConnection | None, port: int = 0) -> bool:
         """Process one packet from ``host`` (and the UDP ``port``). Return False if it was dropped."""
         size = len(data)
         if self._closed:
@@ -163,7 +163,7 @@ class Receiver:
                 self._deliver(peer, packet, frame, inbound is not None)
         return True
 
-    def _unreadable(self, reason: str, data: bytes | memoryview, host: str, inbound: Inbound | None) -> None:
+    def _unreadable(self, reason: str, data: bytes | memoryview, host: str, inbound: InboundConnection | None) -> None:
         self._outbox.drop("", reason, len(data))
         if reason == "version" and not self._warned:
             self._warned = True
@@ -175,7 +175,7 @@ class Receiver:
         if inbound is not None and reason in REFUSALS:
             inbound.refuse(reason)
 
-    def _answer_on(self, inbound: Inbound, peer: Peer, *, only: bool) -> None:
+    def _answer_on(self, inbound: InboundConnection, peer: Peer, *, only: bool) -> None:
         """Send to ``peer`` over the connection that it opened, as its hello requested."""
 
         def closed(stream: Stream) -> None:
@@ -210,7 +210,7 @@ class Receiver:
             return "" if peer.accept_greeting(packet.link, packet.counter) else "replayed"
         return "misdirected" if packet.receiver != me.encoded else "stale"
 
-    def _damage(self, peer: Peer, packet: Packet, frame: Frame, inbound: Inbound | None) -> None:
+    def _damage(self, peer: Peer, packet: Packet, frame: Frame, inbound: InboundConnection | None) -> None:
         delays = self._links.incoming[peer.name].plan(self._env.rng) if peer.name in self._links.incoming else [0.0]
         if not delays:
             self._outbox.drop(peer.name, "fault", frame.size_bytes)

@@ -22,7 +22,7 @@ from gostore.core.pace import ADVICE, Pace
 from gostore.env import Env
 
 
-class Pending:
+class PendingCall:
     """The driver's data for a pending call: the frame to send, and where its result goes.
 
     The result goes to ``future``, or for a redirected request to ``origin``. ``serial`` identifies the stream that
@@ -40,7 +40,7 @@ class Pending:
         self.error: GoStoreError | None = None
 
 
-class Requests:
+class RpcClient:
     """Sends and retries the outgoing calls of one endpoint, and handles their replies.
 
     ``epoch()`` returns the epoch of the membership view. ``refer`` reports a failed redirect to the original caller.
@@ -88,7 +88,7 @@ class Requests:
         )  # fmt: skip
         frame.id, frame.parent = call.id, current_cause.get()
         future: asyncio.Future[Any] | None = self._loop.create_future() if origin is None else None
-        call.payload = Pending(peer, frame, future, origin)
+        call.payload = PendingCall(peer, frame, future, origin)
         if self._timer is None or call.due_s < self._timer_due_s:
             self._arm()
         self.act(action, call)
@@ -124,7 +124,7 @@ class Requests:
     def fail(self, call: OutCall, error: GoStoreError) -> None:
         """End a call with ``error``: fail its future, or notify the original caller of a redirected request."""
         self.caller.end(call)
-        pending: Pending = call.payload
+        pending: PendingCall = call.payload
         if pending.origin is not None:
             if not isinstance(error, Timeout):  # the original caller has the same deadline
                 pending.error = error
@@ -145,7 +145,7 @@ class Requests:
             )
 
     def describe(self, call: OutCall) -> str:
-        pending: Pending = call.payload
+        pending: PendingCall = call.payload
         return f"{pending.frame.route.decode() or 'hello'} on {pending.peer.name or pending.peer.address}"
 
     def cast_later(self, peer: Peer, frame: Frame) -> None:
@@ -225,7 +225,7 @@ class Requests:
     # Sending
 
     def _send(self, call: OutCall) -> None:
-        pending: Pending = call.payload
+        pending: PendingCall = call.payload
         frame, peer = pending.frame, pending.peer
         frame.acknowledged = self.caller.acknowledged_below(call.conversation)
         # If the call will be retried at another node, this callee should stop working on it by then.

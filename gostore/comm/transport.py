@@ -1,8 +1,8 @@
 """The asyncio protocol classes of an endpoint: its UDP socket, incoming connections and outgoing streams.
 
 Each direction between two nodes has its own TCP connection, opened by the side that has a large message to send. A
-client gets its replies on the connections that it opened (:meth:`Inbound.answer_here`), because a firewall may block
-connections to it.
+client gets its replies on the connections that it opened (:meth:`InboundConnection.answer_here`), because a firewall
+may block connections to it.
 
 A stream begins with a packet without frames, which authenticates it. Until a packet with a valid tag has arrived, an
 accepted connection may buffer at most ``UNPROVEN_SIZE_BYTES_MAX`` bytes.
@@ -69,7 +69,7 @@ class Datagrams(asyncio.DatagramProtocol):
             self.closed.set_result(None)
 
 
-class Inbound(asyncio.BufferedProtocol):
+class InboundConnection(asyncio.BufferedProtocol):
     """The receiving side of a TCP connection: splits the byte stream into packets and passes them on.
 
     ``back`` is the stream that sends on this connection, if the peer asked for that. ``arriving()`` is called whenever
@@ -78,9 +78,9 @@ class Inbound(asyncio.BufferedProtocol):
 
     def __init__(
         self,
-        receive: Callable[[memoryview, str, Inbound | None], bool],
-        accept: Callable[[Inbound], bool],
-        lost: Callable[[Inbound], None],
+        receive: Callable[[memoryview, str, InboundConnection | None], bool],
+        accept: Callable[[InboundConnection], bool],
+        lost: Callable[[InboundConnection], None],
         refuse: Callable[[str, int], None],
         limit: int,
         buffers: Buffers,
@@ -187,7 +187,7 @@ class Stream(asyncio.BufferedProtocol):
         self._heard = False
         self._given: memoryview
         self.only = False
-        self.reader: Inbound | None = None
+        self.reader: InboundConnection | None = None
         self.on_refused: Callable[[str], None] | None = None
         if preamble:
             self.send(preamble)
@@ -229,7 +229,7 @@ class Stream(asyncio.BufferedProtocol):
         _set_option(
             transport, socket.IPPROTO_TCP, getattr(socket, "TCP_USER_TIMEOUT", None), int(STREAM_STALL_S * 1000)
         )
-        look_after(transport)
+        enable_keepalive(transport)
         self._transport = cast(asyncio.Transport, transport)
         if self.reader is not None:
             self.reader.connection_made(transport)
@@ -301,7 +301,7 @@ class Stream(asyncio.BufferedProtocol):
             self._on_closed(self)
 
 
-def look_after(transport: asyncio.BaseTransport) -> None:
+def enable_keepalive(transport: asyncio.BaseTransport) -> None:
     """Enable TCP keepalive, so that the kernel detects a dead peer on an idle connection within minutes."""
     for option, value in (("TCP_KEEPIDLE", KEEPALIVE_S), ("TCP_KEEPINTVL", KEEPALIVE_S)):
         _set_option(transport, socket.IPPROTO_TCP, getattr(socket, option, None), value)

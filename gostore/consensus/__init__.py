@@ -22,7 +22,7 @@ A minimal driver for a single group, without batching across groups::
         timer.set(raft.deadline_s)            # call raft.timeout(loop.time()) when it fires
 
 A driver need not wait for the sync. It may take the next Ready meanwhile, write it after the first, and report both in
-order. :class:`Ready` gives the rules, :class:`Raft` the inputs, and :class:`Restored` the state at startup.
+order. :class:`Ready` gives the rules, :class:`Raft` the inputs, and :class:`RestoredState` the state at startup.
 """
 
 from gostore.consensus.configuration import Configuration
@@ -46,12 +46,12 @@ from gostore.consensus.ready import (
     HardState,
     ReadState,
     Ready,
-    Restored,
+    RestoredState,
     Snapshot,
     Status,
     Storage,
 )
-from gostore.consensus.tunables import CHUNK_SIZE_BYTES_MAX, PROFILES, Paced, RaftTunables
+from gostore.consensus.tunables import CHUNK_SIZE_BYTES_MAX, PROFILES, AdaptiveTunables, RaftTunables
 
 Entry, Tunables = LogEntry, RaftTunables
 """Old names of :class:`LogEntry` and :class:`RaftTunables`, kept as aliases."""
@@ -67,19 +67,19 @@ __all__ = [
     "ORIGIN",
     "PRECANDIDATE",
     "PROFILES",
+    "AdaptiveTunables",
     "Chunk",
     "Configuration",
     "Entry",
     "HardState",
     "LogEntry",
     "Message",
-    "Paced",
     "Point",
     "Raft",
     "RaftTunables",
     "ReadState",
     "Ready",
-    "Restored",
+    "RestoredState",
     "Snapshot",
     "Status",
     "Storage",

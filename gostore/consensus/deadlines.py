@@ -17,7 +17,7 @@ A completed future leaves the heap when its deadline passes, or when the heap ha
 """
 
 
-def let_fail(future: asyncio.Future[Any], error: Exception) -> None:
+def fail_future(future: asyncio.Future[Any], error: Exception) -> None:
     """Fail ``future`` with ``error`` and mark the error as retrieved.
 
     Otherwise asyncio would log "exception was never retrieved" if the waiting task has just been cancelled.
@@ -70,5 +70,5 @@ class Deadlines:
         while self._heap and (self._heap[0][0] <= now_s or self._heap[0][2].done()):
             _, _, future, error, args = heapq.heappop(self._heap)
             if not future.done():
-                let_fail(future, error(*args))
+                fail_future(future, error(*args))
         self._arm()

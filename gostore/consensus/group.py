@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from gostore.cluster.members import node_of
 from gostore.consensus.configuration import NOBODY, Configuration
-from gostore.consensus.deadlines import let_fail
+from gostore.consensus.deadlines import fail_future
 from gostore.consensus.journal import TAIL_SIZE_BYTES_MAX, ReplicaJournal
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, Message, Point, Vote
 from gostore.consensus.pieces import fragments
@@ -619,7 +619,7 @@ class Group:
             future.set_result(outcome)
         else:
             lost = f"{self.name}: entry {entry.index} was lost with the lead: ask again"
-            let_fail(future, NotOwner(lost, owner=self.leader))
+            fail_future(future, NotOwner(lost, owner=self.leader))
 
     def _answer(self, read: ReadState) -> None:
         for future in self._reads.pop(read.context, ()):
@@ -628,7 +628,7 @@ class Group:
             if read.index is not None:
                 future.set_result(None)
             else:
-                let_fail(future, NotOwner(f"{self.name}: the lead has changed: ask again", owner=self.leader))
+                fail_future(future, NotOwner(f"{self.name}: the lead has changed: ask again", owner=self.leader))
 
     def _notify(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()
@@ -641,13 +641,13 @@ class Group:
         reads, self._reads, self._gathering = self._reads, {}, None
         for future in (future for futures in reads.values() for future in futures):
             if not future.done():
-                let_fail(future, Unavailable(f"{self.name}: {why}"))
+                fail_future(future, Unavailable(f"{self.name}: {why}"))
 
     def _fail_waiters(self, why: str, upto: int | None = None) -> None:
         for index in [index for index in self._waiters if upto is None or index <= upto]:
             _, future = self._waiters.pop(index)
             if not future.done():
-                let_fail(future, Unavailable(f"{self.name}: {why}: it may have happened", definite=False))
+                fail_future(future, Unavailable(f"{self.name}: {why}: it may have happened", definite=False))
 
     # compaction
 

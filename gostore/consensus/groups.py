@@ -280,7 +280,7 @@ class Groups:
 
         A core may be half updated, or may assume that work was done that was not, so this node must send nothing more.
         """
-        self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_what_helps(error)}")
+        self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_recovery_advice(error)}")
         if not isinstance(error, GoStoreError):
             raise error
 
@@ -319,7 +319,7 @@ class Groups:
                     self._gather(group, ready.messages)
                 if not ready.idle:
                     self._taken += len(ready.committed)
-                    size = _weight(ready)
+                    size = _log_size(ready)
                     self._unsynced_size += size
                     work.append((group, raft, ready, size))
                     continue
@@ -383,7 +383,7 @@ class Groups:
             self._syncs += 1
         except Exception as caught:  # not re-raised: the write-ahead log would treat it as a disk error
             # A core may not know of this sync, and would never acknowledge its entries. The node stops.
-            self._fatal(f"the groups cannot go on: {type(caught).__name__}: {caught}{_what_helps(caught)}")
+            self._fatal(f"the groups cannot go on: {type(caught).__name__}: {caught}{_recovery_advice(caught)}")
             if not isinstance(caught, GoStoreError):
                 self._loop.call_exception_handler({"message": "the groups cannot go on", "exception": caught})
 
@@ -485,7 +485,7 @@ class Groups:
                 self._arm(group)
 
 
-def _what_helps(error: Exception) -> str:
+def _recovery_advice(error: Exception) -> str:
     """Return advice for the operator if ``error`` means lost or outdated data on disk, otherwise an empty string."""
     if not isinstance(error, Corrupt):
         return ""
@@ -498,7 +498,7 @@ def _size(message: Message) -> int:
     return MESSAGE_OVERHEAD_BYTES + (len(message.data) if isinstance(message, Chunk) else 0)
 
 
-def _weight(ready: Ready) -> int:
+def _log_size(ready: Ready) -> int:
     """Return the approximate number of bytes that ``ready`` adds to the write-ahead log."""
     size = size_of(ready.entries) if ready.entries else 0
     for chunk in ready.chunks:

@@ -38,8 +38,8 @@ import msgpack
 
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.messages import CONFIGURATION, ORIGIN, LogEntry, Point
-from gostore.consensus.pieces import pieces_of
-from gostore.consensus.ready import HardState, Restored
+from gostore.consensus.pieces import join_fragments
+from gostore.consensus.ready import HardState, RestoredState
 from gostore.core.errors import Corrupt, NotSupported
 from gostore.storage.advice import START_EMPTY
 from gostore.storage.wal import Record, Wal
@@ -62,7 +62,7 @@ def _pack(value: Any) -> bytes:
 
 
 @dataclass(slots=True, eq=False)
-class Opening:
+class OpenSnapshot:
     """A snapshot that is still being written to the log. ``position`` is that of its first record."""
 
     position: int
@@ -90,8 +90,8 @@ class ReplicaJournal:
         self.first = 1
         self.size_since_snapshot = 0
         self._positions = array("Q")
-        self._compaction: Opening | None = None
-        self._installation: Opening | None = None
+        self._compaction: OpenSnapshot | None = None
+        self._installation: OpenSnapshot | None = None
         self._drop_to = 0
         self._state: list[bytes] = []
         # Collected during replay: (first index, term) for each change of term, and (index, configuration) for each
@@ -132,12 +132,12 @@ class ReplicaJournal:
                     break
                 position = self._positions[index - self.first]
 
-    def restored(self) -> Restored:
+    def restored(self) -> RestoredState:
         """Return the initial state for a Raft core. Valid after opening or :meth:`clear`, before any append."""
         start = self.start
         runs = [run for run in self._runs if run[1] > start.term]
         configurations = [change for change in self._configurations if change[0] > start.index]
-        return Restored(self.hard, start, self.configuration, max(self.last, start.index), runs, configurations)
+        return RestoredState(self.hard, start, self.configuration, max(self.last, start.index), runs, configurations)
 
     def standing(self) -> Iterator[LogEntry]:
         """Read the entries that follow the latest snapshot from the log. Raises ``Corrupt``."""
@@ -189,7 +189,7 @@ class ReplicaJournal:
 
     # local snapshots (log compaction)
 
-    def begin_compaction(self, point: Point, configuration: Configuration, tail_max: int) -> Opening:
+    def begin_compaction(self, point: Point, configuration: Configuration, tail_max: int) -> OpenSnapshot:
         """Start a local snapshot of the state at ``point``; continue with :meth:`add_piece` and :meth:`end_compaction`.
 
         At most ``tail_max`` entries before the snapshot are kept. If the write-ahead log raises, no local snapshot is
@@ -221,7 +221,7 @@ class ReplicaJournal:
             installation.position = written[len(entries)]
         return compaction
 
-    def is_open(self, compaction: Opening) -> bool:
+    def is_open(self, compaction: OpenSnapshot) -> bool:
         """Return whether ``compaction`` is still in progress. False if a snapshot from the leader has superseded it."""
         return self._compaction is compaction
 
@@ -237,7 +237,7 @@ class ReplicaJournal:
         self._compacted(compaction)
         return compaction.position
 
-    def _compacted(self, compaction: Opening) -> None:
+    def _compacted(self, compaction: OpenSnapshot) -> None:
         self.start, self.configuration = compaction.point, compaction.configuration
         gone = bisect_left(self._positions, compaction.position)
         self.first = self.first + gone if len(self._positions) > gone else self.start.index + 1
@@ -264,13 +264,13 @@ class ReplicaJournal:
         :meth:`take_drop` then returns the position before which records may be dropped after the next sync.
         """
         assert self._installation is not None
-        pieces = pieces_of(self._installation.parts)
+        pieces = join_fragments(self._installation.parts)
         self._write(INSTALLED, b"")
         self._drop_to = self._installation.position
         self._install(self._installation)
         return pieces
 
-    def _install(self, installation: Opening) -> None:
+    def _install(self, installation: OpenSnapshot) -> None:
         self._installation = self._compaction = None
         self.start, self.configuration = installation.point, installation.configuration
         self.first = self.start.index + 1
@@ -297,8 +297,8 @@ class ReplicaJournal:
     def drop(self, position: int) -> None:
         self._wal.truncate_prefix(self.group, position)
 
-    def _open(self, kind: int, point: Point, configuration: Configuration) -> Opening:
-        return Opening(self._write(kind, self._head(point, configuration)), point, configuration)
+    def _open(self, kind: int, point: Point, configuration: Configuration) -> OpenSnapshot:
+        return OpenSnapshot(self._write(kind, self._head(point, configuration)), point, configuration)
 
     def _head(self, point: Point, configuration: Configuration) -> bytes:
         hard = [self.hard.term, self.hard.vote, self.hard.commit]
@@ -329,7 +329,7 @@ class _Replay:
 
     def __init__(self, journal: ReplicaJournal) -> None:
         self._journal = journal
-        self._first: Opening | None = None  # the snapshot at the start of the log, until it is complete
+        self._first: OpenSnapshot | None = None  # the snapshot at the start of the log, until it is complete
         self._began = False
         self._keep_from = 0
         self._state: list[bytes] = []
@@ -376,7 +376,7 @@ class _Replay:
                 f"{FORMAT}: run the release that wrote it"
             )
         _, point, configuration, hard, tomb = head
-        opening = Opening(record.index, Point(*point), Configuration.from_wire(configuration))
+        opening = OpenSnapshot(record.index, Point(*point), Configuration.from_wire(configuration))
         journal.hard, journal.tomb = HardState(*hard), Point(*tomb)
         if not self._began:
             # Earlier records were dropped, so this snapshot must be complete. Entries that follow this record may
@@ -415,9 +415,9 @@ class _Replay:
             raise self._wrong(f"entry {index} has two terms, {known} and {record.term}")
         journal._positions[offset] = record.index
 
-    def _complete(self, opening: Opening) -> None:
+    def _complete(self, opening: OpenSnapshot) -> None:
         try:
-            self._state = pieces_of(opening.parts)
+            self._state = join_fragments(opening.parts)
         except Corrupt as error:
             raise self._wrong(error.message) from None
         self._keep_from = opening.position

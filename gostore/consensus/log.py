@@ -16,7 +16,7 @@ from collections.abc import Iterable
 
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import CONFIGURATION, LogEntry, Point, size_of
-from gostore.consensus.ready import Restored, Storage
+from gostore.consensus.ready import RestoredState, Storage
 from gostore.consensus.tunables import RaftTunables
 
 
@@ -28,7 +28,7 @@ class RaftLog:
     entry.
     """
 
-    def __init__(self, restored: Restored, storage: Storage, tunables: RaftTunables) -> None:
+    def __init__(self, restored: RestoredState, storage: Storage, tunables: RaftTunables) -> None:
         self._storage = storage
         self._tunables = tunables
         self._outstanding: deque[tuple[int, int]] = deque()  # (number of a Ready, its last index)

@@ -338,7 +338,7 @@ class ReadReply:
 
 
 @record
-class Stale:
+class StaleTermReply:
     """The reply to a leader's message from an outdated term. It carries the sender's newer term."""
 
     TAG: ClassVar[int] = 13
@@ -348,18 +348,18 @@ class Stale:
         return [self.TAG, self.term]
 
     @classmethod
-    def from_fields(cls, term: Any) -> Stale:
+    def from_fields(cls, term: Any) -> StaleTermReply:
         return cls(_number(term))
 
 
 Message = (
     Vote | VoteReply | Append | AppendReply | AppendReject | Heartbeat | HeartbeatReply | Chunk | ChunkReply
-    | TimeoutNow | ReadRequest | ReadReply | Stale
+    | TimeoutNow | ReadRequest | ReadReply | StaleTermReply
 )  # fmt: skip
 
 MESSAGES: Final[tuple[type[Message], ...]] = (
     Vote, VoteReply, Append, AppendReply, AppendReject, Heartbeat, HeartbeatReply, Chunk, ChunkReply, TimeoutNow,
-    ReadRequest, ReadReply, Stale,
+    ReadRequest, ReadReply, StaleTermReply,
 )  # fmt: skip
 
 OF_LEADERS: Final = (Append, Heartbeat, Chunk, TimeoutNow)

@@ -27,7 +27,7 @@ def fragments(pieces: Iterable[bytes], size_bytes_max: int = FRAGMENT_SIZE_BYTES
         yield bytes(buffer)
 
 
-def pieces_of(found: Iterable[bytes]) -> list[bytes]:
+def join_fragments(found: Iterable[bytes]) -> list[bytes]:
     """Reassemble the byte strings that were passed to :func:`fragments`. Raises ``Corrupt`` if one is truncated."""
     stream = memoryview(b"".join(found))
     pieces, offset = [], 0

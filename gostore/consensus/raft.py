@@ -49,7 +49,7 @@ from gostore.consensus.messages import (
     Point,
     ReadReply,
     ReadRequest,
-    Stale,
+    StaleTermReply,
     TimeoutNow,
     Vote,
     VoteReply,
@@ -64,7 +64,7 @@ from gostore.consensus.ready import (
     HardState,
     ReadState,
     Ready,
-    Restored,
+    RestoredState,
     Status,
     Storage,
 )
@@ -82,7 +82,7 @@ class Raft:
     """
 
     def __init__(
-        self, name: str, restored: Restored, storage: Storage, tunables: RaftTunables, rng: Rng, now_s: float
+        self, name: str, restored: RestoredState, storage: Storage, tunables: RaftTunables, rng: Rng, now_s: float
     ) -> None:
         self.name = name
         self.log = RaftLog(restored, storage, tunables)
@@ -413,7 +413,7 @@ class Raft:
         if type(message) is Vote:
             self._on_vote(source, message, now_s)
             return True
-        if type(message) is Stale and source not in self.log.configuration.members:
+        if type(message) is StaleTermReply and source not in self.log.configuration.members:
             # A removed replica increments its term when it erases its log. That must not depose the leader.
             if self._leading is not None:
                 self._leading.forget(source)
@@ -424,7 +424,7 @@ class Raft:
                 # This replica was a pre-candidate for a term that has already begun, or the leader of one that is over.
                 # Starting the next election at once saves a timeout. If there is a leader already, the others refuse.
                 again = isinstance(message, VoteReply) and message.pre and self.role == PRECANDIDATE
-                again = again or (isinstance(message, Stale) and self.role == LEADER)
+                again = again or (isinstance(message, StaleTermReply) and self.role == LEADER)
                 self._follow(message.term, None, now_s)
                 if again and self.log.may_stand(self.name):
                     self._stand(now_s)
@@ -432,7 +432,7 @@ class Raft:
         elif message.term < self.term:
             # Notify a deposed leader of the new term. This also ends the election of an isolated candidate.
             if isinstance(message, Append | Heartbeat | Chunk):
-                self._send_synced(source, Stale(self.term))
+                self._send_synced(source, StaleTermReply(self.term))
             return True
         if self._leading is not None:
             return self._to_leader(source, message, now_s)

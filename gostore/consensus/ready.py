@@ -80,7 +80,7 @@ class Storage(Protocol):
 
 
 @record
-class Restored:
+class RestoredState:
     """The state from which a Raft core starts, either recovered from disk or new.
 
     The entries up to the index ``last`` follow ``start``, the point of the latest snapshot, where ``configuration`` is
@@ -104,7 +104,7 @@ class Restored:
     @classmethod
     def of(
         cls, hard_state: HardState, start: Point, configuration: Configuration, entries: Iterable[LogEntry]
-    ) -> Restored:
+    ) -> RestoredState:
         """Build the startup state from a list of the log's entries.
 
         Raises ``ValueError`` unless the entries follow ``start`` without gaps and their terms never decrease.

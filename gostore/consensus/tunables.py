@@ -131,7 +131,7 @@ RETRY_DELAYS: Final = 3.0
 """``retry_s`` is at least this multiple of the current scheduling delay, so that slow messages are not sent twice."""
 
 
-class Paced(RaftTunables):
+class AdaptiveTunables(RaftTunables):
     """Raft parameters whose ``election_timeout_s`` and ``retry_s`` grow when the machine is overloaded."""
 
     __slots__ = ("_base", "_pace")

@@ -12,12 +12,12 @@ from typing import Any
 from gostore.core.errors import BadRequest
 
 
-def own_number(value: Any) -> Any:
+def from_numpy_scalar(value: Any) -> Any:
     """Convert a NumPy scalar to the equivalent Python value. Return any other value unchanged."""
     return value.item() if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0 else value
 
 
-def names_taken(function: Callable[..., Any], offered: Collection[str], what: str) -> tuple[str, ...]:
+def accepted_arguments(function: Callable[..., Any], offered: Collection[str], what: str) -> tuple[str, ...]:
     """Return the names in ``offered`` that ``function`` accepts as keyword arguments.
 
     Raises :class:`BadRequest` if the function requires a parameter that is not offered; parameters with defaults may

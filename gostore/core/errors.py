@@ -14,7 +14,7 @@ from gostore.core.glossary import pointer
 from gostore.core.tracebacks import chain_of, render
 
 
-class Explained(Exception):
+class ErrorWithGlossary(Exception):
     """An exception whose traceback ends with a line that points to the glossary for the terms in its message.
 
     The line is an exception note (PEP 678), which Python and IPython print. It is computed only when a traceback is
@@ -24,7 +24,7 @@ class Explained(Exception):
     @cached_property
     def __notes__(self) -> list[str]:  # type: ignore[override] # writable, like every cached property
         # Chained errors are printed above this one with their own line, so do not repeat their terms.
-        above = [str(error) for error in chain_of(self)[1:] if isinstance(error, Explained)]
+        above = [str(error) for error in chain_of(self)[1:] if isinstance(error, ErrorWithGlossary)]
         line = pointer(str(self), known="\n".join(above))
         return [line] if line else []
 
@@ -33,7 +33,7 @@ class Explained(Exception):
         return render(self)
 
 
-class GoStoreError(Explained):
+class GoStoreError(ErrorWithGlossary):
     """Base class of all errors of GoStore.
 
     ``message``: the text. ``definite``: true if the operation certainly had no effect. ``details``: further values,

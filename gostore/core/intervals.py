@@ -11,7 +11,7 @@ from typing import Final
 LEVEL: Final = 0.95
 
 TRIALS_MAX: Final = 1_000
-"""The largest number of trials that :func:`trials_each` infers. Beyond it, any number looks like a proportion."""
+"""The largest number of trials that :func:`infer_trials` infers. Beyond it, any number looks like a proportion."""
 
 RUNS_MAX: Final = 1_000
 
@@ -43,7 +43,7 @@ def interval(values: Sequence[float]) -> tuple[float, float]:
     return fmean(values), t_quantile((1 + LEVEL) / 2, len(values) - 1) * stdev(values) / math.sqrt(len(values))
 
 
-def trials_each(shares: Iterable[float]) -> int:
+def infer_trials(shares: Iterable[float]) -> int:
     """Infer the minimum number of trials behind each proportion from their common denominator.
 
     For example, 0.94 and 0.5 imply 50 trials. Return 1 if there is no denominator up to ``TRIALS_MAX``.
@@ -55,7 +55,7 @@ def trials_each(shares: Iterable[float]) -> int:
     return trials if trials <= TRIALS_MAX else 1
 
 
-def share_interval(
+def proportion_interval(
     values: Sequence[float], trials: int = 1, level: float = LEVEL, others: float = math.inf
 ) -> tuple[float, float, float]:
     """Return ``(mean, low, high)`` for proportions between 0 and 1, using the Wilson score interval.

@@ -179,7 +179,7 @@ class RequestIds:
 
 
 @dataclass(frozen=True, slots=True)
-class Versioned:
+class VersionedValue:
     """The result of a read: the value, the object's version (0 if it does not exist), and whether the path exists.
 
     ``shard`` and ``index`` identify the state that was read: that of this shard after this index of its log.
@@ -195,7 +195,7 @@ class Versioned:
         return [self.value, self.version, self.found, self.shard, self.index]
 
     @classmethod
-    def from_wire(cls, wire: Any) -> Versioned:
+    def from_wire(cls, wire: Any) -> VersionedValue:
         value, version, found, shard, index = wire
         return cls(value, version, found, shard, index)
 
@@ -259,7 +259,7 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
-class Committed:
+class CommitResult:
     """The result of a commit. ``versions``: shard -> the version of everything that was written there."""
 
     versions: Mapping[int, int]
@@ -273,7 +273,7 @@ class Committed:
         return [[shard, index] for shard, index in self.versions.items()]
 
     @classmethod
-    def from_wire(cls, wire: Any) -> Committed:
+    def from_wire(cls, wire: Any) -> CommitResult:
         return cls({shard: index for shard, index in wire})
 
 
@@ -303,7 +303,7 @@ class KeyValue(Protocol):
         *,
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
-    ) -> Versioned:
+    ) -> VersionedValue:
         """Read one object or a part of it. If it does not exist, ``version`` and ``found`` of the result say so.
 
         ``snapshot`` (shard -> index): read the state at this index. Raises ``Conflict`` if it is no longer kept.
@@ -336,7 +336,7 @@ class KeyValue(Protocol):
         request_id: RequestId | None = None,
         repeated: bool = False,
         timeout_s: float | None = None,
-    ) -> Committed:
+    ) -> CommitResult:
         """Validate the reads and perform all writes atomically.
 
         Returns when a majority of the replicas has synced them.

@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass
 from functools import lru_cache
 from typing import Any, Final
 
-from gostore.core.arguments import own_number
+from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import BadRequest
 from gostore.core.ports import Rng
 
@@ -44,12 +44,12 @@ class LinkFault:
     def __add__(self, other: LinkFault) -> LinkFault:
         """Combine two faults: probabilities are treated as independent, and delays add up."""
         return LinkFault(
-            either(self.drop, other.drop),
+            probability_of_either(self.drop, other.drop),
             min(self.delay_s + other.delay_s, DELAY_S_MAX),
             min(self.jitter_s + other.jitter_s, DELAY_S_MAX),
-            either(self.duplicate, other.duplicate),
-            either(self.reorder, other.reorder),
-            either(self.alter, other.alter),
+            probability_of_either(self.duplicate, other.duplicate),
+            probability_of_either(self.reorder, other.reorder),
+            probability_of_either(self.alter, other.alter),
         )
 
     def plan(self, rng: Rng) -> list[float]:
@@ -79,7 +79,7 @@ class LinkFault:
                 path.append((part, key))
                 part = part[key]
             if part or isinstance(part, int | float):
-                return _with(path, _other(part, rng))
+                return _replace_at(path, _corrupt_scalar(part, rng))
         return value
 
     def to_wire(self) -> list[Any]:
@@ -99,7 +99,7 @@ class LinkFault:
 
 def check_probability(name: str, value: float) -> float:
     """Return ``value`` as a float. Raises :class:`BadRequest` unless it is between 0 and 1."""
-    value = own_number(value)
+    value = from_numpy_scalar(value)
     if not isinstance(value, (int, float)) or not 0.0 <= value <= 1.0:
         raise BadRequest(f"{name} = {value!r}: allowed are values from 0 to 1")
     return float(value)
@@ -107,18 +107,18 @@ def check_probability(name: str, value: float) -> float:
 
 def check_seconds(name: str, value: float) -> float:
     """Return ``value`` as a float. Raises :class:`BadRequest` unless it is between 0 and ``DELAY_S_MAX`` seconds."""
-    value = own_number(value)
+    value = from_numpy_scalar(value)
     if not isinstance(value, (int, float)) or not 0.0 <= value <= DELAY_S_MAX:
         raise BadRequest(f"{name} = {value!r}: allowed are 0 to {DELAY_S_MAX:g} seconds")
     return float(value)
 
 
-def either(a: float, b: float) -> float:
+def probability_of_either(a: float, b: float) -> float:
     """Return the probability that at least one of two independent events happens."""
     return min(a + b - a * b, 1.0)
 
 
-def _other(value: Any, rng: Rng) -> Any:
+def _corrupt_scalar(value: Any, rng: Rng) -> Any:
     """Return a different value of the same type whose serialization is no longer."""
     if isinstance(value, bool):
         return not value
@@ -132,7 +132,7 @@ def _other(value: Any, rng: Rng) -> Any:
     return value[:index] + ("x" if value[index] != "x" else "y") + value[index + 1 :]
 
 
-def _with(path: list[tuple[Any, Any]], value: Any) -> Any:
+def _replace_at(path: list[tuple[Any, Any]], value: Any) -> Any:
     """Return a copy of a nested value with ``value`` at the end of ``path``, (container, key) pairs from the root."""
     for container, key in reversed(path):
         copy = dict(container) if isinstance(container, dict) else list(container)
@@ -142,7 +142,7 @@ def _with(path: list[tuple[Any, Any]], value: Any) -> Any:
 
 
 @lru_cache(maxsize=4096)
-def both(one: LinkFault, other: LinkFault) -> LinkFault:
+def combine_faults(one: LinkFault, other: LinkFault) -> LinkFault:
     """Return the sum of two faults, cached, because a fault on all links repeats the same addition for each link."""
     return one + other
 

@@ -9,7 +9,7 @@ So two delays are measured continuously, as a by-product of other work:
 * how late timers fire (:meth:`Pace.late`), which shows how long this process waited for a CPU;
 * how long operations take that should be instant, namely probes and log syncs (:meth:`Pace.answered`).
 
-Each is tracked as a decaying maximum (:class:`RecentWorst`). It moves halfway toward any larger sample, so that one
+Each is tracked as a decaying maximum (:class:`DecayingMaximum`). It moves halfway toward any larger sample, so that one
 outlier in an idle process has little effect, and it halves every ``HALF_LIFE_S``. ``delay_s`` is the larger of the two.
 A timeout keeps its configured value as long as that covers several delays, and otherwise grows with the delay
 (:meth:`Pace.at_least`). On an idle machine the delay is about a millisecond, and nothing changes.
@@ -71,7 +71,7 @@ DISK: Final = "/disk"
 ADVICE: Final = "run fewer clusters or other programs at a time, or clusters with fewer nodes (see docs/operations.md)"
 
 
-class RecentWorst:
+class DecayingMaximum:
     """A decaying maximum of recent delays, in seconds."""
 
     __slots__ = ("_at_s", "value_s")
@@ -96,8 +96,8 @@ class Pace:
     def __init__(self) -> None:
         self.delay_s = 0.0
         """The current estimate of how late a message, a sync or a timer may be; at most ``DELAY_S_MAX``."""
-        self._timers = RecentWorst()
-        self._answers = RecentWorst()
+        self._timers = DecayingMaximum()
+        self._answers = DecayingMaximum()
         self._stops: dict[str, float] = {}  # process name -> end of its latest stall
         self._stood = (-math.inf, -math.inf)
         """The start and end times of this process's latest stall."""

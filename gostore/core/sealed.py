@@ -32,7 +32,7 @@ FRONT: Final = struct.Struct("<II")
 _DIGEST_SIZE_BYTES: Final = 16
 
 
-class SealedWriter:
+class RecordFileWriter:
     """Base class for writing a checksummed record file. Subclasses define the records and finish with :meth:`_seal`."""
 
     magic: ClassVar[bytes]
@@ -61,7 +61,7 @@ class SealedWriter:
         self.size_bytes += len(data)
 
 
-class SealedReader:
+class RecordFileReader:
     """Base class for reading and verifying a checksummed record file.
 
     ``facts`` holds the header's contents, and ``name`` identifies the file in errors. Opening and reading raise

@@ -56,7 +56,7 @@ class HybridClock:
         return self.last
 
 
-class NodeStamps(HybridClock):
+class NodeHybridClock(HybridClock):
     """A hybrid logical clock that reads its node's wall clock itself. It timestamps every message."""
 
     __slots__ = ("_clock",)

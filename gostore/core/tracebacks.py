@@ -37,7 +37,7 @@ def render(error: BaseException) -> list[str]:
             chained.__traceback__ = trace
 
 
-def fold(error: BaseException) -> None:
+def hide_internal_frames(error: BaseException) -> None:
     """Make IPython hide GoStore's frames for ``error`` if user code raised it. Other errors are left unchanged."""
     owners = [owner for frame in _frames(error.__traceback__) if (owner := _owner(frame)) != "library"]
     if "IPython" in sys.modules and owners[-1:] == ["user"] and not hasattr(error, "_render_traceback_"):

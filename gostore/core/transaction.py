@@ -22,7 +22,7 @@ from typing import Any, TypeVar
 from gostore.core.errors import BadRequest, Conflict
 from gostore.core.keyvalue import (
     SCAN_LIMIT_MAX,
-    Committed,
+    CommitResult,
     Entry,
     KeyValue,
     Path,
@@ -30,7 +30,7 @@ from gostore.core.keyvalue import (
     RangeRead,
     Read,
     Value,
-    Versioned,
+    VersionedValue,
     Write,
     prefix_end,
 )
@@ -62,7 +62,7 @@ class Transaction:
         self._store = store
         self._snapshot: dict[int, int] = {}
         self._reads: dict[Read, None] = {}
-        self._seen: dict[Place, Versioned] = {}
+        self._seen: dict[Place, VersionedValue] = {}
         self._writes: dict[Place, list[Write]] = {}
         # The number and size of the buffered writes, so that limits are enforced before too much is buffered.
         self._count = 0
@@ -136,7 +136,7 @@ class Transaction:
             cursor = page.next_start
         return entries[:limit]
 
-    async def _read(self, container: str, key: str) -> Versioned:
+    async def _read(self, container: str, key: str) -> VersionedValue:
         """Return the whole object from the snapshot and add it to the read set. Each object is fetched only once."""
         _check_strings(container=container, key=key)
         stored = self._seen.get((container, key))
@@ -147,7 +147,7 @@ class Transaction:
             self._reads[PointRead(container, key, stored.version)] = None
         return stored
 
-    def _with_writes(self, object_id: Place, stored: Versioned) -> Value:
+    def _with_writes(self, object_id: Place, stored: VersionedValue) -> Value:
         """Return a copy of the stored object with this transaction's buffered writes applied."""
         return self._replay(object_id, private_copy(stored.value) if stored.found else MISSING)
 
@@ -218,7 +218,7 @@ class Transaction:
 
     # commit and abort
 
-    async def commit(self, *, timeout_s: float | None = None) -> Committed:
+    async def commit(self, *, timeout_s: float | None = None) -> CommitResult:
         """Commit all writes atomically. Raises ``Conflict``; then nothing was written.
 
         A transaction that has only read, and from a single shard, needs no validation: it takes effect at its snapshot.
@@ -226,7 +226,7 @@ class Transaction:
         self._check_open()
         self._finished = True
         if not self._writes and len(self._snapshot) <= 1:
-            return Committed({})
+            return CommitResult({})
         return await self._store.commit(self.reads, self.writes, timeout_s=timeout_s)
 
     def abort(self) -> None:

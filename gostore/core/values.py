@@ -30,7 +30,7 @@ INT_MIN: Final = -(1 << 63)
 INT_MAX: Final = (1 << 64) - 1
 
 
-class Missing:
+class MissingType:
     """The type of :data:`MISSING`, the sentinel for "no value at this path", as distinct from null."""
 
     __slots__ = ()
@@ -39,7 +39,7 @@ class Missing:
         return "MISSING"
 
 
-MISSING: Final = Missing()
+MISSING: Final = MissingType()
 
 
 def kind_of(value: Value) -> str:

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from gostore.experiments.files_workload import run_files
 from gostore.experiments.resumable import Row, read_rows, total_of
-from gostore.experiments.revision import code, new_seeds
+from gostore.experiments.revision import code_hash, new_seeds
 from gostore.experiments.soak import soak
 from gostore.faults import generators
 
@@ -39,7 +39,7 @@ class SoakPlan(NamedTuple):
 
     def reusable_rows(self, file: Path) -> list[Row]:
         rows = read_rows(file, FIELDS, "expected a run as this command writes it")
-        same = [row for row in rows if (row["code"], row["seconds"]) == (code(), self.seconds)]
+        same = [row for row in rows if (row["code"], row["seconds"]) == (code_hash(), self.seconds)]
         return [row for row in same if row["faults"] == self.profile(row["seed"])]
 
 
@@ -49,7 +49,7 @@ def run_one(seed: int, plan: SoakPlan) -> Row:
     seconds, profile, nodes = plan.seconds, plan.profile(seed), 3 if seed % LARGE else 5
     run = run_files(seed, nodes=nodes, seconds=seconds, profile=profile)
     return {
-        "code": code(), "seconds": seconds, "seed": seed, "nodes": nodes, "faults": profile,
+        "code": code_hash(), "seconds": seconds, "seed": seed, "nodes": nodes, "faults": profile,
         "wall_s": round(time.perf_counter() - start_s, 3), "done": run.done, "wrong": run.wrong,
     }  # fmt: skip
 

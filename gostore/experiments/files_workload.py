@@ -74,7 +74,7 @@ class Document:
 
 
 @dataclass(slots=True)
-class Log:
+class ExpectedLog:
     """The expected lines of a shared log file: acknowledged (``sure``) and with an unknown outcome (``doubtful``)."""
 
     sure: dict[str, None] = field(default_factory=dict)
@@ -96,7 +96,7 @@ class FilesWorkload:
         self._rng = rng
         self._next = 0
         self.documents: list[Document] = []
-        self.logs = [Log() for _ in range(LOGS)]
+        self.logs = [ExpectedLog() for _ in range(LOGS)]
         self.wrong: list[str] = []
         self.done: dict[str, int] = {}
 

@@ -24,7 +24,7 @@ from gostore.check import (
     judge_journal,
     unequal_replicas,
 )
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import Corrupt, Unavailable
 from gostore.core.events import Event
 from gostore.experiments.workload import Workload, describe
@@ -62,7 +62,7 @@ def judge(cluster: SimCluster, run: Run, workload: Workload | None) -> None:
         run.focus = judgement.violations[0].event
     run.violations.extend(defects(cluster))
     run.violations.extend(committed_twice(cluster.events))
-    run.violations.extend(wrongly_declared(cluster.events, run.schedule))
+    run.violations.extend(find_false_offline_declarations(cluster.events, run.schedule))
     if workload is not None:
         run.violations.extend(_run_again(cluster.events, workload))
         client_checks = judge_clients(workload)
@@ -76,7 +76,7 @@ def defects(cluster: SimCluster) -> Iterator[str]:
     """Yield each crash or internal error of a node that no injected fault explains, even if no client noticed it."""
     yield from published_defects(cluster.events)
     for name in cluster.nodes:
-        if cluster.life_of(name) is Life.CRASHED:
+        if cluster.life_of(name) is ProcessState.CRASHED:
             yield f"{name} {cluster.why_ended(name)}"
     for loop in cluster.sim.scheduler.loops:
         yield from (f"{loop.name}: {error}" for error in loop.errors)
@@ -97,7 +97,7 @@ def published_defects(events: Iterable[Event]) -> Iterator[str]:
 
 
 @dataclass(slots=True)
-class Told:
+class ClientCheckResults:
     """The results of checking the replies to clients. ``focus_s`` is the time of the first wrong reply."""
 
     violations: list[str] = field(default_factory=list)
@@ -105,9 +105,9 @@ class Told:
     focus_s: float | None = None
 
 
-def judge_clients(workload: Workload) -> Told:
+def judge_clients(workload: Workload) -> ClientCheckResults:
     """Check the workload's histories, sums and counters. This needs only replies, so it also works on real clusters."""
-    results = Told([*workload.wrong_sums, *_counters(workload)])
+    results = ClientCheckResults([*workload.wrong_sums, *_counters(workload)])
     for name, history in (("registers", workload.registers), ("files", workload.files)):
         verdict = check_linearizable(history)
         if verdict.verdict is Verdict.NOT:
@@ -135,7 +135,7 @@ def _last_reply_s(verdict: Linearizability) -> float | None:
     )
 
 
-def wrongly_declared(events: Iterable[Event], schedule: Sequence[Step]) -> list[str]:
+def find_false_offline_declarations(events: Iterable[Event], schedule: Sequence[Step]) -> list[str]:
     """Return a violation for each member that was declared offline although it was running and reachable.
 
     The check is skipped if the schedule has a fault that could justify this (:data:`CUTTING`). ``events`` must be in

@@ -34,16 +34,16 @@ from gostore.core.events import CATEGORIES, Event
 from gostore.core.replay_token import TokenKind
 from gostore.experiments.revision import commit
 from gostore.faults import Step
-from gostore.recordings.recording import SUFFIX, Recording, opened_recording
-from gostore.sim.errors import Stopped
+from gostore.recordings.recording import SUFFIX, Recording, as_recording
+from gostore.sim.errors import BreakpointReached
 from gostore.sim.world import CLIENT
 from gostore.trace import Journal
 from gostore.viz.spacetime import SpaceTime, space_time
 
 if TYPE_CHECKING:
     from gostore.experiments.simulation import Run, SimulatedRun
-    from gostore.explore.repeated import Repeated
-    from gostore.explore.replay import Replayed
+    from gostore.explore.repeated import RecordingReplay
+    from gostore.explore.replay import CounterexampleReplay
 
 PREFIX: Final = TokenKind.SIMULATION.value
 TOKEN_SIZE_BYTES_MAX: Final = 64 * 1024
@@ -281,7 +281,7 @@ class Replay:
         cluster.sim.scheduler.break_at = index
         try:
             simulated.perform()
-        except Stopped:
+        except BreakpointReached:
             pass
         return Moment(index, cluster.sim.now, cluster.states(), tuple(cluster.events), cluster)
 
@@ -321,7 +321,9 @@ class Replay:
 @overload
 def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> Replay: ...
 @overload
-def replay(token: str, protocol: Any, *, always: Any = ..., others: Mapping[str, Any] | None = ...) -> Replayed: ...
+def replay(
+    token: str, protocol: Any, *, always: Any = ..., others: Mapping[str, Any] | None = ...
+) -> CounterexampleReplay: ...
 @overload
 def replay(
     token: Recording | os.PathLike[str],
@@ -330,7 +332,7 @@ def replay(
     check: Any = ...,
     always: Any = ...,
     others: Mapping[str, Any] | None = ...,
-) -> Repeated: ...
+) -> RecordingReplay: ...
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
     protocol: Any = None,
@@ -339,7 +341,7 @@ def replay(
     check: Any = None,
     always: Any = None,
     others: Mapping[str, Any] | None = None,
-) -> Replay | Replayed | Repeated:
+) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
     ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
@@ -387,16 +389,16 @@ def _is_recording(token: Any) -> bool:
 
 def _repeated(
     token: Recording | str | os.PathLike[str], protocol: Any, check: Any, always: Any, others: Mapping[str, Any] | None
-) -> Repeated:
-    from gostore.explore.repeated import repeat
-    from gostore.play.requests import model_of
+) -> RecordingReplay:
+    from gostore.explore.repeated import replay_recording
+    from gostore.play.requests import infer_check
 
-    recording = opened_recording(token)
+    recording = as_recording(token)
     if protocol is None:
         raise BadRequest(
             f"a recording needs the class that its nodes ran: gs.replay(recording, {recording.protocol}). "
             "Its source code is in recording.sources"
         )
     if check is None and always is None:
-        check = model_of([request.kind for request in recording.asked])
-    return repeat(recording, protocol, check=check, always=always, others=others)
+        check = infer_check([request.kind for request in recording.asked])
+    return replay_recording(recording, protocol, check=check, always=always, others=others)

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO, Any, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.system.pool import Lost, Pool
+from gostore.system.pool import LostJob, Pool
 
 Row = dict[str, Any]
 Plan = TypeVar("Plan")
@@ -137,7 +137,7 @@ def run_all(run: Callable[[int, Plan], Row], seeds: Sequence[int], plan: Plan, j
     lost = []
     with Pool(partial(_running, run, plan), seeds, jobs) as pool:
         for seed, row in pool:
-            if isinstance(row, Lost):
+            if isinstance(row, LostJob):
                 lost.append(f"seed {seed} has no result: {row.why}")
             else:
                 yield row

@@ -13,7 +13,7 @@ from typing import Any, Final
 import gostore
 
 NOT_SIMULATED: Final = frozenset({"cli", "lab", "launch", "protocol", "viz"})
-"""The packages that a simulated run of the store never loads, and that :func:`code` therefore does not hash."""
+"""The packages that a simulated run of the store never loads, and that :func:`code_hash` therefore does not hash."""
 
 
 def _git(*arguments: str) -> str:
@@ -45,7 +45,7 @@ def new_seeds(count: int) -> range:
 
 
 @cache
-def code() -> str:
+def code_hash() -> str:
     """Return a hash of the code that a simulated run loads. Comments and docstrings do not affect it.
 
     The hash differs between Python versions, because it is computed from the bytecode.
@@ -56,12 +56,12 @@ def code() -> str:
         name = file.relative_to(root)
         if name.parts[0] not in NOT_SIMULATED:
             digest.update(name.as_posix().encode())
-            for part in meaning(file.read_text("utf-8")):
+            for part in bytecode_parts(file.read_text("utf-8")):
                 digest.update(part.encode())
     return digest.hexdigest()[:12]
 
 
-def meaning(source: str) -> Iterator[str]:
+def bytecode_parts(source: str) -> Iterator[str]:
     """Yield strings that represent a module's bytecode and constants, without comments, docstrings or line numbers."""
     return _parts(compile(source, "", "exec", dont_inherit=True, optimize=2))
 

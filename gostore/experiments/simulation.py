@@ -16,7 +16,7 @@ from gostore.experiments.judge import converge, coverage, judge
 from gostore.experiments.workload import Workload
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate
-from gostore.sim.errors import SimulationError, Stopped
+from gostore.sim.errors import BreakpointReached, SimulationError
 
 SETTLE_S: Final = 60.0
 """The virtual seconds within which a cluster must become stable after all faults are healed (bounded liveness)."""
@@ -121,7 +121,7 @@ class SimulatedRun:
     def perform(self) -> Run:
         """Execute the run: apply load and faults, heal, wait until the cluster is idle, and run every check.
 
-        Raises :class:`Stopped` if the scheduler reaches a breakpoint.
+        Raises :class:`BreakpointReached` if the scheduler reaches a breakpoint.
         """
         run, sim = self.run, self.cluster.sim
         try:
@@ -194,7 +194,7 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
         cluster.run(cluster.watch(*categories, messages_a_s=-1.0))
         cluster.start_sync()
         cluster.run(main())
-    except Stopped:
+    except BreakpointReached:
         raise
     except SimulationError as error:
         run.violations.append(f"the world ended: {error}")

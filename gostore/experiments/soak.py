@@ -17,7 +17,7 @@ from gostore.config import DbConfig
 from gostore.core.errors import BadRequest
 from gostore.experiments.replay import Token
 from gostore.experiments.resumable import Row, read_rows, run_missing
-from gostore.experiments.revision import code, commit
+from gostore.experiments.revision import code_hash, commit
 from gostore.experiments.simulation import Run, run_seed
 from gostore.system.processes import processors
 
@@ -77,7 +77,7 @@ class SoakPlan:
         rows = read_tally(file)
         if commit().endswith("+"):
             return []  # Uncommitted code has no name, so its runs cannot be told apart.
-        return [row for row in rows if row["code"] == code() and SoakPlan.of(row) == self]
+        return [row for row in rows if row["code"] == code_hash() and SoakPlan.of(row) == self]
 
 
 def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]:
@@ -95,7 +95,7 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
     if not (run.fine or hashed):
         run = run_it(True)
     return {
-        "commit": commit(), "code": code() if hashed else "", "nodes": plan.nodes, "seconds": plan.seconds,
+        "commit": commit(), "code": code_hash() if hashed else "", "nodes": plan.nodes, "seconds": plan.seconds,
         "faults": plan.profile, "shards": plan.shards,
         **run.to_dict(), "wall_s": round(run.wall_s, 3), "settled_s": round(run.settled_s, 3),
         "progress_s": round(run.progress_s, 3),

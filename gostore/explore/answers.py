@@ -27,12 +27,12 @@ _APART: Final = 1e-9
 """The offset between the extreme values of successive nodes, so that two nodes never draw the same extreme."""
 
 
-def first_name(place: int, life: int) -> int:
+def first_unique_id(place: int, life: int) -> int:
     """Return the initial counter for the unique IDs of the node with index ``place``, in its incarnation ``life``."""
     return (place << 20 | life) << 20
 
 
-class Answers(random.Random):
+class FixedRandom(random.Random):
     """A ``random.Random`` that returns the same sequence in every callback, so that callbacks are deterministic.
 
     ``used`` records whether the protocol drew any random number other than a unique ID. ``place`` is the index of the

@@ -1,7 +1,7 @@
 """Stores every state of the user's protocol objects ("apps"), and runs the callbacks that lead from one to the next.
 
-:class:`Apps` is the only part of a search that runs the protocol's code. Its interface consists of state numbers and
-serializable values, so it can run in a separate process, as it does for lab submissions.
+:class:`LocalCallbacks` is the only part of a search that runs the protocol's code. Its interface consists of state
+numbers and serializable values, so it can run in a separate process, as it does for lab submissions.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from enum import Enum
 from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
 
 from gostore.core.errors import PolicyError
-from gostore.explore.answers import Answers, first_name
-from gostore.explore.lines import Act, acts_in
-from gostore.explore.quick import QuickCopies
-from gostore.explore.states import Constants, Uncomparable, attribute_at_fault, key_of
+from gostore.explore.answers import FixedRandom, first_unique_id
+from gostore.explore.lines import TracedEffect, trace_effects
+from gostore.explore.quick import FastCopier
+from gostore.explore.states import Constants, UncomparableValue, attribute_at_fault, key_of
 from gostore.protocol.node import Action, Core, Failed, Note, Write
 from gostore.protocol.program import Runnable
 from gostore.protocol.texts import attributes_of
@@ -27,10 +27,10 @@ NAMES: Final = ("me", "names")
 NODES_MAX: Final = 16
 
 
-class Depends(Exception):
+class HiddenStateFound(Exception):
     """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
 
-    ``what`` identifies that state: :data:`CLOCK`, :data:`NAMES` (see :class:`Answers`), a global variable
+    ``what`` identifies that state: :data:`CLOCK`, :data:`NAMES` (see :class:`FixedRandom`), a global variable
     ``("", name)`` or a class attribute ``(class, name)``.
     """
 
@@ -39,7 +39,7 @@ class Depends(Exception):
         self.what = what
 
 
-class Ran(NamedTuple):
+class CallbackResult(NamedTuple):
     """The result of running one callback: the object's next state and the actions that it issued.
 
     ``app`` is the number of that state, or -1 if the node has failed. ``batches`` groups the actions: each batch is
@@ -51,14 +51,20 @@ class Ran(NamedTuple):
 
 
 class Callbacks(Protocol):
-    """The interface through which a search runs the protocol's callbacks. :class:`Apps` implements it in-process."""
+    """The interface through which a search runs the protocol's callbacks. :class:`LocalCallbacks` implements it
+    in-process.
+    """
 
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
-    ) -> Ran: ...
-    def run(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> Ran: ...
+    ) -> CallbackResult: ...
+    def run(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> CallbackResult: ...
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int: ...
-    def acts(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> list[Act]:
+    def acts(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> list[TracedEffect]:
         """Run the callback and return its sends, saves, replies and deliveries with their source lines."""
         ...
 
@@ -69,50 +75,56 @@ class Callbacks(Protocol):
 
 
 @runtime_checkable
-class Elsewhere(Protocol):
+class RemoteProgramHost(Protocol):
     """A program whose code runs in another process, and which therefore provides its own :class:`Callbacks`."""
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> Callbacks:
         """Return the runner for this program's callbacks.
 
-        ``answers`` is the kind of random sequence; the other arguments are as for :class:`Apps`.
+        ``answers`` is the kind of random sequence; the other arguments are as for :class:`LocalCallbacks`.
         """
         ...
 
 
-class Apps:
+class LocalCallbacks:
     """Runs the callbacks of the user's protocol objects in this process, and numbers their distinct states.
 
     ``programs`` has one entry for each node. ``shared`` names the global variables and class attributes that are known
-    to change, and ``clock`` says whether the clock is part of the state; see :class:`Depends`.
+    to change, and ``clock`` says whether the clock is part of the state; see :class:`HiddenStateFound`.
     """
 
-    def __init__(self, programs: list[Runnable], answers: Answers, shared: set[tuple[str, str]], clock: bool) -> None:
+    def __init__(
+        self, programs: list[Runnable], answers: FixedRandom, shared: set[tuple[str, str]], clock: bool
+    ) -> None:
         self._programs = programs
         self._answers = answers
         self._shared = shared
         self._uses_clock = clock
         self._clock_s = 0.0
         self._named = 0
-        self._states: list[tuple[_Surroundings, Frozen]] = []
+        self._states: list[tuple[_NodeInstance, FrozenState]] = []
         self._numbers: dict[Any, int] = {}
 
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
-    ) -> Ran:
-        """Create a node's object and run its ``on_start``. Raises :class:`Depends` and :class:`PolicyError`."""
+    ) -> CallbackResult:
+        """Create a node's object and run its ``on_start``. Raises :class:`HiddenStateFound` and
+        :class:`PolicyError`.
+        """
         notes: list[str] = []
-        self._answers.names = {"next": first_name(node, life)}
+        self._answers.names = {"next": first_unique_id(node, life)}
         self._begin(node, clock_s)
         core = self._programs[node].core(
             name, peers, life=life, rng=self._answers, clock=self._now, saved=saved, note=notes.append
         )
         actions = [*map(Note, notes), *core.start()]
         if core.app is None:
-            return Ran(-1, [_checked(actions)])
-        return self._finish(_Surroundings(node, core, self._shared, self._answers), actions)
+            return CallbackResult(-1, [_checked(actions)])
+        return self._finish(_NodeInstance(node, core, self._shared, self._answers), actions)
 
-    def run(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> Ran:
+    def run(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> CallbackResult:
         """Restore the object to the state ``app``, and run one event on it.
 
         ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
@@ -135,7 +147,7 @@ class Apps:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
         surroundings = self._states[first.app][0]
         surroundings.holds = None
-        theirs = _Surroundings(node, core, self._shared, self._answers)
+        theirs = _NodeInstance(node, core, self._shared, self._answers)
         surroundings.take(theirs)
         return self._remember(surroundings)
 
@@ -147,19 +159,19 @@ class Apps:
 
     def _now(self) -> float:
         if not self._uses_clock:
-            raise Depends(CLOCK)
+            raise HiddenStateFound(CLOCK)
         return self._clock_s
 
-    def _finish(self, surroundings: _Surroundings, actions: list[Action]) -> Ran:
+    def _finish(self, surroundings: _NodeInstance, actions: list[Action]) -> CallbackResult:
         core = surroundings.core
         if self._answers.names["next"] != self._named and NAMES not in self._shared:
-            raise Depends(NAMES)
+            raise HiddenStateFound(NAMES)
         batches = [_checked(actions)]
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
-        return Ran(-1 if core.failed else self._remember(surroundings), batches)
+        return CallbackResult(-1 if core.failed else self._remember(surroundings), batches)
 
-    def _remember(self, surroundings: _Surroundings) -> int:
+    def _remember(self, surroundings: _NodeInstance) -> int:
         surroundings.compare()
         try:
             frozen = surroundings.freeze()
@@ -174,14 +186,16 @@ class Apps:
             stored = self._states[number]
             if stored[0] is surroundings and stored[1] == frozen:
                 surroundings.holds = stored[1]
-        except Uncomparable as error:
+        except UncomparableValue as error:
             raise PolicyError(surroundings.explain(error)) from None
         return number
 
-    def acts(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> list[Act]:
+    def acts(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> list[TracedEffect]:
         """Run the callback and return its sends, saves, replies and deliveries with their source lines."""
         source = self._programs[self._states[app][0].node].source
-        return acts_in(lambda: self.run(app, saved, life, clock_s, callback, *args), source.filename)
+        return trace_effects(lambda: self.run(app, saved, life, clock_s, callback, *args), source.filename)
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         """Return the object's attributes in the state ``app``, as pairs of name and shortened value."""
@@ -198,32 +212,34 @@ class Apps:
 
 
 def _checked(actions: list[Action]) -> list[Action]:
-    """Return ``actions`` unchanged, unless a :class:`Depends` aborted the callback; in that case re-raise it."""
+    """Return ``actions`` unchanged, unless a :class:`HiddenStateFound` aborted the callback; in that case re-raise
+    it.
+    """
     for action in actions:
-        if isinstance(action, Failed) and isinstance(action.error, Depends):
+        if isinstance(action, Failed) and isinstance(action.error, HiddenStateFound):
             raise action.error
     return actions
 
 
-Frozen = tuple[bool, bytes]
-"""A serialized state: whether :class:`QuickCopies` produced it, and its bytes."""
+FrozenState = tuple[bool, bytes]
+"""A serialized state: whether :class:`FastCopier` produced it, and its bytes."""
 
 
-class _Surroundings:
+class _NodeInstance:
     """One incarnation of a node during a search: its object, and its module's global variables and class attributes.
 
     ``holds`` is the frozen state that the live object currently equals, if known. ``numbers`` maps frozen states to
     their state numbers. ``names`` holds the node's counter of unique random IDs.
     """
 
-    def __init__(self, node: int, core: Core, changing: set[tuple[str, str]], answers: Answers) -> None:
+    def __init__(self, node: int, core: Core, changing: set[tuple[str, str]], answers: FixedRandom) -> None:
         self.node = node
         self.core = core
         self._constants = Constants(core)
         self._constants.place_of(answers)
-        self._quick = QuickCopies(core)
-        self.holds: Frozen | None = None
-        self.numbers: dict[Frozen, int] = {}
+        self._quick = FastCopier(core)
+        self.holds: FrozenState | None = None
+        self.numbers: dict[FrozenState, int] = {}
         self._scopes = _scopes_of(type(core.app))
         self._fixed: list[tuple[str, Mapping[str, Any], str, Any]] = []
         self.names = answers.names
@@ -247,25 +263,27 @@ class _Surroundings:
         """Return whether ``value`` cannot be copied, as with library objects. Then only its replacement is detected."""
         try:
             self.test(value)
-        except Uncomparable:
+        except UncomparableValue:
             return True
         return False
 
     def compare(self) -> None:
-        """Raise :class:`Depends` if a callback has added a variable, or rebound one that was assumed constant."""
+        """Raise :class:`HiddenStateFound` if a callback has added a variable, or rebound one that was assumed
+        constant.
+        """
         for owner, names, name, value in self._fixed:
             if names.get(name) is not value:
-                raise Depends((owner, name))
+                raise HiddenStateFound((owner, name))
         for index, (owner, names, size) in enumerate(self._sizes):
             if len(names) != size:
                 known = {name for of, _, name, _ in self._fixed if of == owner}
                 known |= {name for holder, name in self._changing if holder is self._scopes[owner]}
                 for name, value in names.items():
                     if name not in known and not name.startswith("__") and not isinstance(value, _CODE):
-                        raise Depends((owner, name))
+                        raise HiddenStateFound((owner, name))
                 self._sizes[index] = owner, names, len(names)
 
-    def freeze(self) -> Frozen:
+    def freeze(self) -> FrozenState:
         quick = None if self._changing else self._quick.freeze()
         return (False, self._constants.freeze(self.state())) if quick is None else (True, quick)
 
@@ -275,11 +293,11 @@ class _Surroundings:
         return (self.core.app, changing) if changing else self.core.app
 
     def test(self, value: Any) -> None:
-        """Raise :class:`Uncomparable` if ``value`` cannot be copied and compared as part of a state."""
+        """Raise :class:`UncomparableValue` if ``value`` cannot be copied and compared as part of a state."""
         self._constants.freeze(value)
         key_of(value)
 
-    def explain(self, error: Uncomparable) -> str:
+    def explain(self, error: UncomparableValue) -> str:
         """Return an error message that names the attribute that cannot be copied, and suggests a remedy."""
         app = self.core.app
         attributes = getattr(app, "__dict__", {})
@@ -291,7 +309,7 @@ class _Surroundings:
             "store only plain values, lists, sets, dictionaries and instances of your own classes there"
         )
 
-    def thaw(self, frozen: Frozen) -> None:
+    def thaw(self, frozen: FrozenState) -> None:
         quick, data = frozen
         if quick:
             self.core.app = self._quick.thaw(data)
@@ -308,7 +326,7 @@ class _Surroundings:
                     holder[name] = value
         self.core.app = state
 
-    def take(self, other: _Surroundings) -> None:
+    def take(self, other: _NodeInstance) -> None:
         """Copy the state of ``other``, which is a separately loaded instance of the same class, into this one."""
         frozen = other._constants.freeze(other.state())
         here = {name: value for scope in self._scopes.values() for name, value in _names_of(scope).items()}
@@ -325,7 +343,7 @@ class _Surroundings:
             return same if getattr(same, "__qualname__", "") == value.__qualname__ else value
         return value
 
-    def copy(self, frozen: Frozen, core: Core) -> Any:
+    def copy(self, frozen: FrozenState, core: Core) -> Any:
         quick, data = frozen
         if quick:
             return self._quick.thaw(data, core)

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from gostore.check.history import History, Operation, Outcome
 from gostore.core.errors import ConfigError
-from gostore.explore.clients import REQUESTS_MAX, Before
-from gostore.explore.judges import Ask, Judge, Rejection
+from gostore.explore.clients import REQUESTS_MAX, InitialHistory
+from gostore.explore.judges import PlannedRequest, PropertyMonitor, Rejection
 from gostore.explore.path import Walk
 from gostore.explore.world import Rules, Step
 from gostore.protocol.values import pack, unpack
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from gostore.sim.protocols import SimProtocolCluster
 
 
-def asks_before(cluster: SimProtocolCluster, names: Sequence[str], first: int) -> dict[int, Ask]:
+def earlier_requests(cluster: SimProtocolCluster, names: Sequence[str], first: int) -> dict[int, PlannedRequest]:
     """Return the requests that the simulation's clients have sent so far, numbered from ``first``."""
     return {
-        first + operation.id: Ask(
+        first + operation.id: PlannedRequest(
             str(operation.process), names.index(operation.argument["node"]), operation.kind,
             tuple(operation.argument["args"]),
         )
@@ -29,7 +29,9 @@ def asks_before(cluster: SimProtocolCluster, names: Sequence[str], first: int) -
     }  # fmt: skip
 
 
-def heard_before(judge: Judge, cluster: SimProtocolCluster, names: Sequence[str], first: int) -> Before:
+def summarize_initial_history(
+    judge: PropertyMonitor, cluster: SimProtocolCluster, names: Sequence[str], first: int
+) -> InitialHistory:
     """Run the simulation's history through the monitor ``judge``; return its state and the pending requests.
 
     Raises :class:`ConfigError` if the history already violates the property.
@@ -52,7 +54,7 @@ def heard_before(judge: Judge, cluster: SimProtocolCluster, names: Sequence[str]
     still_open = {number: first + operation for number, operation in cluster.open_requests().items()}
     calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
     waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}
-    return Before(known, tuple(waiting), still_open, calm and len(cluster.drivers()) == len(names), waits)
+    return InitialHistory(known, tuple(waiting), still_open, calm and len(cluster.drivers()) == len(names), waits)
 
 
 def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Operation]]:

@@ -12,7 +12,7 @@ FACTS_MAX: Final = 200
 """Only this many of the latest facts are considered, because each costs one evaluation of the property."""
 
 
-def enough(facts: Sequence[T], breaks: Callable[[list[T]], object]) -> list[T]:
+def minimal_failing_subset(facts: Sequence[T], breaks: Callable[[list[T]], object]) -> list[T]:
     """Return a subset of ``facts`` that still violates the property; ``breaks`` returns true for a violating list.
 
     Facts are removed one at a time, earliest first. If ``breaks`` raises an exception without some fact, that fact is

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from gostore.explore.nodes import Nodes, Outcome
+from gostore.explore.nodes import NodeTransitions, Outcome
 from gostore.explore.states import key_of
 
 
-def chance_changes_nothing(nodes: Nodes, others: Nodes, *, looks_inside: bool) -> bool:
+def is_random_independent(nodes: NodeTransitions, others: NodeTransitions, *, looks_inside: bool) -> bool:
     """Return whether every transition of ``nodes`` has an equivalent outcome in ``others``.
 
     ``nodes`` comes from a completed search. ``others`` are the same nodes with another random sequence, and have not
@@ -51,7 +51,7 @@ def chance_changes_nothing(nodes: Nodes, others: Nodes, *, looks_inside: bool) -
     return True
 
 
-def _due(nodes: Nodes, number: int) -> tuple[bool, list[Hashable]]:
+def _due(nodes: NodeTransitions, number: int) -> tuple[bool, list[Hashable]]:
     """Return whether the node is up in the state ``number``, and the names of the timers that can expire next."""
     state = nodes.states[number]
     return state.app >= 0, [state.timers[index][0] for index in state.due()]

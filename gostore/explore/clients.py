@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
-from gostore.explore.judges import Ask, Judge, Rejection
-from gostore.explore.nodes import Told
+from gostore.explore.judges import PlannedRequest, PropertyMonitor, Rejection
+from gostore.explore.nodes import VisibleEffects
 
 REQUESTS_MAX: Final = 1_000
 """The maximum number of requests per client. Request ``k`` of client ``i`` has the number ``i * REQUESTS_MAX + k``."""
 
 
-class Front(NamedTuple):
+class ClientState(NamedTuple):
     """The clients' part of a global state.
 
     ``at[i]`` encodes the progress of client ``i``: ``2 * k`` if request ``k`` is next, ``2 * k + 1`` while it waits for
@@ -29,13 +29,13 @@ class Front(NamedTuple):
     known: Any
 
 
-class Before(NamedTuple):
+class InitialHistory(NamedTuple):
     """A summary of the client history before the search began, when it starts from a running simulation.
 
-    ``known`` and ``lost`` initialize the first :class:`Front`. ``open`` maps the numbers that nodes use for unanswered
-    requests to their numbers in ``lost``. ``calm`` is true if no message was lost and no node crashed, so that every
-    request must get a reply. ``waits`` maps a client to its request in ``lost`` that must be answered before the client
-    continues.
+    ``known`` and ``lost`` initialize the first :class:`ClientState`. ``open`` maps the numbers that nodes use for
+    unanswered requests to their numbers in ``lost``. ``calm`` is true if no message was lost and no node crashed, so
+    that every request must get a reply. ``waits`` maps a client to its request in ``lost`` that must be answered before
+    the client continues.
     """
 
     known: Any
@@ -46,22 +46,22 @@ class Before(NamedTuple):
 
 
 class Clients:
-    """The transition function of the clients. Each distinct :class:`Front` gets a number, as node states do.
+    """The transition function of the clients. Each distinct :class:`ClientState` gets a number, as node states do.
 
     ``asks`` lists the requests of each client, in order.
     """
 
-    def __init__(self, asks: list[list[Ask]], judge: Judge, before: Before) -> None:
+    def __init__(self, asks: list[list[PlannedRequest]], judge: PropertyMonitor, before: InitialHistory) -> None:
         self.asks = asks
         self.judge = judge
         self._before = before
-        self.fronts: list[Front] = []
-        self._numbers: dict[Front, int] = {}
+        self.fronts: list[ClientState] = []
+        self._numbers: dict[ClientState, int] = {}
         self._can_ask: dict[int, tuple[int, ...]] = {}
-        self._told: dict[tuple[int, int, Told], int | Rejection] = {}
-        self.first = self._number(Front((0,) * len(asks), before.lost, before.known))
+        self._told: dict[tuple[int, int, VisibleEffects], int | Rejection] = {}
+        self.first = self._number(ClientState((0,) * len(asks), before.lost, before.known))
 
-    def _number(self, front: Front) -> int:
+    def _number(self, front: ClientState) -> int:
         number = self._numbers.get(front)
         if number is None:
             number = self._numbers[front] = len(self.fronts)
@@ -88,14 +88,14 @@ class Clients:
     def asked(self, number: int, client: int) -> int:
         """Return the client state that follows when ``client`` sends its next request."""
         at, lost, known = self.fronts[number]
-        return self._number(Front((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
+        return self._number(ClientState((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
 
     def waiting(self, number: int) -> tuple[int, ...]:
         """Return the requests that may still take effect: those awaiting a reply, and those without an outcome."""
         at, lost, _ = self.fronts[number]
         return (*lost, *(client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1))
 
-    def told(self, number: int, node: int, told: Told) -> int | Rejection:
+    def told(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
         """Return the client state after a node's replies and deliveries, or a :class:`Rejection` for a violation."""
         key = number, node, told
         successor = self._told.get(key)
@@ -103,7 +103,7 @@ class Clients:
             successor = self._told[key] = self._after(number, node, told)
         return successor
 
-    def _after(self, number: int, node: int, told: Told) -> int | Rejection:
+    def _after(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
         for request, ok, data in told.replies:
             at, lost, known = self.fronts[number]
             client, position = divmod(request, REQUESTS_MAX)
@@ -117,13 +117,13 @@ class Clients:
             known = self.judge.replied(known, request, ok, data, self.waiting(number))
             if isinstance(known, Rejection):
                 return known
-            number = self._number(Front(at, lost, known))
+            number = self._number(ClientState(at, lost, known))
         for data in told.delivered:
             at, lost, known = self.fronts[number]
             known = self.judge.delivered(known, node, data)
             if isinstance(known, Rejection):
                 return known
-            number = self._number(Front(at, lost, known))
+            number = self._number(ClientState(at, lost, known))
         return number
 
     def ended(self, number: int, node: int) -> int:
@@ -136,7 +136,7 @@ class Clients:
             return number
         lost = tuple(sorted((*lost, *(client * REQUESTS_MAX + at[client] // 2 for client in affected))))
         return self._number(
-            Front(tuple(progress + (client in affected) for client, progress in enumerate(at)), lost, known)
+            ClientState(tuple(progress + (client in affected) for client, progress in enumerate(at)), lost, known)
         )
 
     def at_end(self, number: int) -> str:

@@ -8,12 +8,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.events import Event
-from gostore.explore.blame import enough
+from gostore.explore.blame import minimal_failing_subset
 from gostore.explore.clients import REQUESTS_MAX
 from gostore.explore.nodes import Event as NodeEvent
 from gostore.explore.nodes import Outcome
-from gostore.explore.search import Failure, Invariant, judged
-from gostore.explore.world import Broken, Rules, Step, World
+from gostore.explore.search import Failure, Invariant, evaluate_invariant
+from gostore.explore.world import GlobalState, Rules, Step, ViolationFound
 from gostore.lazy_views import load_view
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.texts import content_of
@@ -29,7 +29,7 @@ STEP_S: Final = 0.001
 _START: Final = NodeEvent("start")
 
 
-class Continued:
+class JournalContinuation:
     """A counterexample as journal events that continue the simulation from which the search started.
 
     ``events`` holds the events of the steps. ``about`` holds the events that together show the violation.
@@ -61,7 +61,7 @@ class Continued:
             self._take(world, step)
             try:
                 world = rules.after(world, step)
-            except Broken:
+            except ViolationFound:
                 self.about = self.events[-1:]
                 return
         if failure.kind == "always" and always is not None:
@@ -93,7 +93,7 @@ class Continued:
         self.events.append(event)
         return event
 
-    def _take(self, world: World, step: Step) -> None:
+    def _take(self, world: GlobalState, step: Step) -> None:
         rules = self._rules
         name = rules.nodes.names[step.node]
         match step.kind:
@@ -149,10 +149,12 @@ class Continued:
             self._add(name, "node_failed", callback=outcome.failed.callback, error=str(outcome.failed.error), line=0,
                       text="")  # fmt: skip
 
-    def _judge(self, world: World, always: Invariant, peek: str | None) -> None:
+    def _judge(self, world: GlobalState, always: Invariant, peek: str | None) -> None:
         """Mark the events that show an invariant violation: each involved node's ``peek`` reply, or its last event."""
         nodes = self._rules.apps(world.nodes)
-        guilty = enough(list(nodes), lambda names: judged(always, {name: nodes[name] for name in names}))
+        guilty = minimal_failing_subset(
+            list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})
+        )
         for name in guilty:
             if peek is None:
                 self.about += [event for event in self.events if event.node == name][-1:]

@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from gostore.explore.path import Told, Walk
-from gostore.explore.world import Broken, Rules, Step, World
+from gostore.explore.path import TokenStep, Walk
+from gostore.explore.world import GlobalState, Rules, Step, ViolationFound
 
 
 @dataclass(slots=True)
-class Course:
+class FailureTrace:
     """The steps of a counterexample, the global state before each step, and their causal dependencies.
 
-    ``worlds`` also ends with the final state, unless the last step raised :class:`Broken`.
+    ``worlds`` also ends with the final state, unless the last step raised :class:`ViolationFound`.
     """
 
     rules: Rules
-    told: Sequence[Told]
-    worlds: list[World] = field(default_factory=list)
+    told: Sequence[TokenStep]
+    worlds: list[GlobalState] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     pasts: list[frozenset[int]] = field(default_factory=list)
     """The causal past of each step: the indexes of the steps that happened before it, and its own index."""
@@ -26,12 +26,12 @@ class Course:
     """Maps a step that delivers a message to (the step that sent it, its position among that step's messages)."""
 
     @classmethod
-    def of(cls, rules: Rules, told: Sequence[Told]) -> Course:
+    def of(cls, rules: Rules, told: Sequence[TokenStep]) -> FailureTrace:
         walk, course = Walk(rules), cls(rules, told)
         senders: list[list[tuple[int, int]]] = [[(-1, 0)] * len(sent) for sent in walk.sent]
         latest: dict[int, int] = {}
         for index, token_step in enumerate(told):
-            step = step_now(walk, token_step)
+            step = resolve_token_step(walk, token_step)
             causes = [latest[step.node]] if step.node in latest else []
             if step.kind in ("message", "double"):
                 sender, number = token_step[2]
@@ -43,7 +43,7 @@ class Course:
             course.pasts.append(frozenset({index}).union(*(course.pasts[cause] for cause in causes)))
             try:
                 walk.take(step)
-            except Broken:
+            except ViolationFound:
                 return course
             for known, sent in zip(senders, walk.sent, strict=True):
                 known += [(index, number) for number in range(len(sent) - len(known))]
@@ -55,13 +55,13 @@ class Course:
         walk = Walk(self.rules)
         for index in sorted(places):
             try:
-                walk.take(step_now(walk, self.told[index]))
-            except Broken:
+                walk.take(resolve_token_step(walk, self.told[index]))
+            except ViolationFound:
                 return None
         return walk
 
 
-def step_now(walk: Walk, told: Told) -> Step:
+def resolve_token_step(walk: Walk, told: TokenStep) -> Step:
     """Convert a token's step to a :class:`Step` in the walk's current state.
 
     A message that is no longer in flight is delivered as a duplicate, which consumes nothing.

@@ -6,7 +6,7 @@ from typing import Final
 
 from gostore.explore.nodes import Outcome
 from gostore.explore.path import text_of
-from gostore.explore.world import Broken, Rules, Step, World
+from gostore.explore.world import GlobalState, Rules, Step, ViolationFound
 from gostore.protocol.texts import text_of as content_of
 from gostore.protocol.values import short, unpack
 from gostore.usercode.failures import failure_facts
@@ -23,7 +23,7 @@ def is_power_cut(step: Step) -> bool:
     return step.kind in ("crash", "restart") or bool(step.cut)
 
 
-def deed(rules: Rules, world: World, step: Step) -> str:
+def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
     """Describe a step together with the node's reaction.
 
     Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 loses its power, and forgets voted = n1``.
@@ -45,13 +45,13 @@ def deed(rules: Rules, world: World, step: Step) -> str:
     return f"{text}, and {done}" if done else text
 
 
-def forgotten_before(rules: Rules, world: World, step: Step) -> str:
+def describe_earlier_crash(rules: Rules, world: GlobalState, step: Step) -> str:
     """Describe an earlier crash that led to a later step: ``n2 had lost its power, and forgotten copies = {...}``."""
     name, forgotten = rules.nodes.names[step.node], _forgotten(rules, world, step)
     return f"{name} had lost its power{f', and forgotten {forgotten}' if forgotten else ''}"
 
 
-def undoing(rules: Rules, step: Step, newer: tuple[int, ...]) -> str:
+def describe_stale_overwrite(rules: Rules, step: Step, newer: tuple[int, ...]) -> str:
     """Describe a step in which a stale message overwrote newer state.
 
     ``newer`` holds the messages with which the node would have replied before the step. Example: ``n1 received "put
@@ -84,19 +84,21 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
     return " and ".join([", ".join(parts[:-1]), parts[-1]] if len(parts) > 1 else parts)
 
 
-def _forgotten(rules: Rules, world: World, step: Step) -> str:
+def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
     """Return the attributes that the crash in ``step`` changes, with their previous values, as one string."""
     name = rules.nodes.names[step.node]
     before = rules.attributes(world).get(name, {})
     try:
         after = rules.attributes(rules.after(world, step)).get(name, {})
-    except Broken:
+    except ViolationFound:
         return ""
     lost = [f"{key} = {value}" for key, value in before.items() if key in after and after[key] != value]
     return ", ".join(lost[:FORGOTTEN_MAX])
 
 
-def line_of(rules: Rules, world: World, step: Step, needed: int | None, *, saves: bool = False) -> tuple[int, str]:
+def line_of(
+    rules: Rules, world: GlobalState, step: Step, needed: int | None, *, saves: bool = False
+) -> tuple[int, str]:
     """Return the number (in the user's own file) and text of the source line that is responsible for ``step``.
 
     The number is 0 for a plain crash, or if the class runs in another process. ``needed`` selects which of the step's

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from gostore.explore.search import NODE_BITS, Advance, Failure, Search
+from gostore.explore.search import NODE_BITS, Failure, Search, SearchMove
 
 FRONT_BITS: Final = 40
 """The number of bits that the client state occupies in the key of a global state."""
 
-Fast = tuple[int, int, Any, Advance]
+FastMove = tuple[int, int, Any, SearchMove]
 """A precomputed move: the change of the encoded state, the bits sent, the observable outcomes, and the full move."""
 
 
-class ExactSearch(Search):
+class ExactlyOnceSearch(Search):
     """A :class:`Search` that visits every distinct state, so that it also finds requests that never get a reply."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -26,7 +26,7 @@ class ExactSearch(Search):
         """
         self._worlds: list[int] = []
         self._known: set[int] = set()
-        self._quick: dict[tuple[int, int], list[Fast]] = {}
+        self._quick: dict[tuple[int, int], list[FastMove]] = {}
         """Maps (node state, set of messages) to the moves for delivering each of these messages."""
         self._asks: dict[int, list[tuple[int, int, int, int]]] = {}
         """Maps a client state to its enabled requests: (client, node's bit offset, ~request number, change of key)."""
@@ -152,6 +152,6 @@ class ExactSearch(Search):
         if len(moves) == 1:  # cache only requests without crash variants, which depend on the budget
             self._quick[number, request] = self._fast_moves(moves)
 
-    def _fast_moves(self, moves: list[Advance]) -> list[Fast]:
+    def _fast_moves(self, moves: list[SearchMove]) -> list[FastMove]:
         width = self._top + FRONT_BITS
         return [(move.added + (move.sent - move.gone << width), move.sent, move.outcomes, move) for move in moves]

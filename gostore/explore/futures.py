@@ -20,8 +20,8 @@ import time
 from dataclasses import dataclass, field
 from typing import Final
 
-from gostore.explore.search import Invariant, judged
-from gostore.explore.world import Broken, Budget, Rules, Step, World
+from gostore.explore.search import Invariant, evaluate_invariant
+from gostore.explore.world import Budget, GlobalState, Rules, Step, ViolationFound
 
 NO_MORE: Final = Budget()
 """The empty budget of a fault-free continuation: no timers, crashes or duplicates."""
@@ -43,7 +43,7 @@ STEPS_MAX: Final = 2_000
 
 
 @dataclass(slots=True)
-class Futures:
+class RecoverabilitySearch:
     """Searches the fault-free continuations of global states, to decide whether a violation is unavoidable.
 
     If ``answers`` is true, a request that never gets a reply counts as a violation. The limits ``worlds_max`` and
@@ -57,11 +57,11 @@ class Futures:
     end_s: float
     worlds: int = 0
     """The number of states visited so far."""
-    _lost: set[World] = field(default_factory=set)
+    _lost: set[GlobalState] = field(default_factory=set)
     _judged: dict[tuple[int, ...], bool] = field(default_factory=dict)
     _rng: random.Random = field(default_factory=lambda: random.Random(1))
 
-    def is_lost(self, world: World) -> bool | None:
+    def is_lost(self, world: GlobalState) -> bool | None:
         """Return whether every fault-free continuation violates the property, or None if a limit is reached first."""
         world = world._replace(left=NO_MORE)
         if world in self._lost or self.is_broken(world):
@@ -85,11 +85,11 @@ class Futures:
         self._lost |= seen
         return True
 
-    def seems_lost(self, world: World) -> bool:
+    def seems_lost(self, world: GlobalState) -> bool:
         """Return whether all of :data:`DRAWN` random continuations violate the property."""
         return all(self.breaks(world) for _ in range(DRAWN))
 
-    def is_fatal(self, world: World, step: Step) -> bool:
+    def is_fatal(self, world: GlobalState, step: Step) -> bool:
         """Return whether ``step`` makes a violation unavoidable, however long it is delayed while other nodes run."""
         world = world._replace(left=NO_MORE)
         waiting, seen = [world], {world}
@@ -108,7 +108,7 @@ class Futures:
                     waiting.append(following)
         return True
 
-    def _breaks_late(self, world: World, step: Step) -> bool:
+    def _breaks_late(self, world: GlobalState, step: Step) -> bool:
         """Return whether one random execution, in which other nodes run before ``step``, violates the property."""
         while (other := self._rng.choice([None, *self._others(world, step.node)])) is not None:
             following = self.after(world, other)
@@ -118,7 +118,7 @@ class Futures:
         after = self.after(world, step)
         return after is None or self.breaks(after)
 
-    def _others(self, world: World, node: int) -> list[Step]:
+    def _others(self, world: GlobalState, node: int) -> list[Step]:
         """Return the enabled steps of all nodes except ``node``. Client requests count only if there are no others."""
         others = [step for step in self.steps(world) if step.node != node]
         if others:
@@ -131,7 +131,7 @@ class Futures:
             self.worlds = self.worlds_max
         return self.worlds >= self.worlds_max
 
-    def breaks(self, world: World) -> bool:
+    def breaks(self, world: GlobalState) -> bool:
         """Run one random fault-free continuation, and return whether it violates the property."""
         world = world._replace(left=NO_MORE)
         for _ in range(STEPS_MAX):
@@ -144,27 +144,27 @@ class Futures:
             world = after
         return False
 
-    def steps(self, world: World) -> list[Step]:
+    def steps(self, world: GlobalState) -> list[Step]:
         """Return the steps that a fault-free continuation can take from ``world``."""
         return [step for step in self.rules.steps(world) if step.kind != "request"]
 
-    def after(self, world: World, step: Step) -> World | None:
+    def after(self, world: GlobalState, step: Step) -> GlobalState | None:
         """Return the global state that follows ``step``, or None if the step violates the property."""
         try:
             after = self.rules.after(world, step)
-        except Broken:
+        except ViolationFound:
             return None
         return None if self.is_broken(after) else after
 
-    def is_broken(self, world: World) -> bool:
+    def is_broken(self, world: GlobalState) -> bool:
         """Return whether the nodes' objects in ``world`` violate the invariant."""
         if self.always is None:
             return False
         if world.nodes not in self._judged:
-            self._judged[world.nodes] = bool(judged(self.always, self.rules.apps(world.nodes)))
+            self._judged[world.nodes] = bool(evaluate_invariant(self.always, self.rules.apps(world.nodes)))
         return self._judged[world.nodes]
 
-    def _is_stuck(self, world: World) -> bool:
+    def _is_stuck(self, world: GlobalState) -> bool:
         """Return whether a final state has a request that should have been answered, with no timer left to do so."""
         states = [self.rules.nodes.states[number] for number in world.nodes]
         return (

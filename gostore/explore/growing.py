@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import Any
 
 from gostore.explore.nodes import Event
-from gostore.explore.search import COVERS_MAX, NODE_BITS, Search, _State, seen_outside
+from gostore.explore.search import COVERS_MAX, NODE_BITS, Search, _NodeMoves, is_externally_visible
 from gostore.explore.world import Step, bits
 
 
-class GrowingSearch(Search):
+class DuplicatingSearch(Search):
     """A :class:`Search` for a network that duplicates messages freely. It applies stateless responses eagerly."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -122,21 +122,21 @@ class GrowingSearch(Search):
                     self._fail(violation, "waits", index)
         self._position = position
 
-    def _learn(self, state: _State, mask: int) -> None:
+    def _learn(self, state: _NodeMoves, mask: int) -> None:
         """Classify the new messages in ``mask`` by their effect in this node state: moving, echoing or none."""
         new = mask & self._inbox[state.node] & ~state.known
         state.known |= new
         for position in bits(new):
             bit = 1 << position
             outcome = self._outcome(state.number, Event("message", position - self._head))
-            if outcome.state != state.number or seen_outside(outcome) or (outcome.cuts and self._crashes):
+            if outcome.state != state.number or is_externally_visible(outcome) or (outcome.cuts and self._crashes):
                 state.moving |= bit
-                if seen_outside(outcome):
+                if is_externally_visible(outcome):
                     state.telling |= bit
             elif outcome.sent:
                 state.echoing |= bit
 
-    def _echo(self, state: _State, echoing: int) -> int:
+    def _echo(self, state: _NodeMoves, echoing: int) -> int:
         """Compute and cache the set of messages that a node sends in response to the messages ``echoing``."""
         sent = 0
         for position in bits(echoing):

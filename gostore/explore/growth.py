@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sized
 from types import ModuleType
 from typing import Any, Final
 
-from gostore.explore.world import Broken, Rules
+from gostore.explore.world import Rules, ViolationFound
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack
 
@@ -44,7 +44,7 @@ def growing_attribute(rules: Rules) -> str:
         step = max(rng.choices(steps, k=2), key=lambda step: step.what if step.kind == "message" else 0)
         try:
             world = rules.after(world, step)
-        except Broken:
+        except ViolationFound:
             break
         if number == STEPS // 2:
             middle = {key: size for key, (size, _) in _sizes(rules.apps(world.nodes)).items()}

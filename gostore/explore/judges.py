@@ -16,9 +16,9 @@ from typing import Any, Final, NamedTuple
 
 from gostore.check.deliveries import CHECKS, by_node
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.initial import EMPTY, Showing, beginning
+from gostore.check.initial import EMPTY, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, Call, Model, State, model_named
-from gostore.check.own import OwnModel
+from gostore.check.own import CustomModel
 from gostore.check.requests import MODEL as REQUESTS
 from gostore.check.requests import NAMES, as_model
 from gostore.core.errors import BadRequest
@@ -28,7 +28,7 @@ WAITS: Final = "waits for the answer to"
 """The phrase that a violation message uses for a request that never gets a reply."""
 
 
-class Ask(NamedTuple):
+class PlannedRequest(NamedTuple):
     """A request that a client sends during a search. ``node`` is the index of the node that receives it."""
 
     client: str
@@ -43,7 +43,7 @@ class Rejection(str):
     __slots__ = ()
 
 
-class Judge:
+class PropertyMonitor:
     """The base class of property monitors. By itself, it accepts every execution.
 
     ``first`` is the initial monitor state. :meth:`replied` and :meth:`delivered` take the current state, ``known``, and
@@ -63,7 +63,7 @@ class Judge:
         return ""
 
 
-class Explanation(NamedTuple):
+class PartialLinearization(NamedTuple):
     """One possible linearization of a history: a model state, and the operations that took effect after that state.
 
     In ``after``, a request that still awaits its reply is a number, and one whose reply is known is a ``Call``.
@@ -73,18 +73,18 @@ class Explanation(NamedTuple):
     after: tuple[int | Call, ...]
 
 
-class Requests(Judge):
+class LinearizabilityMonitor(PropertyMonitor):
     """Monitors whether the replies to clients are linearizable for a model such as a lock or a queue.
 
     ``asks`` maps request numbers to requests.
     """
 
-    def __init__(self, model: str | OwnModel, asks: Mapping[int, Ask]) -> None:
+    def __init__(self, model: str | CustomModel, asks: Mapping[int, PlannedRequest]) -> None:
         self._model: Model = model_named(model) if isinstance(model, str) else model
         firsts = [self._model]
-        if isinstance(self._model, Showing):  # the initial value may be any empty value, as in `gs.check`
-            firsts += [beginning(self._model, value) for value in EMPTY]
-        self._firsts = frozenset(Explanation(first.initial, ()) for first in firsts)
+        if isinstance(self._model, ValueReportingModel):  # the initial value may be any empty value, as in `gs.check`
+            firsts += [with_initial_value(self._model, value) for value in EMPTY]
+        self._firsts = frozenset(PartialLinearization(first.initial, ()) for first in firsts)
         self._asks = asks
         self._operations = _operations(model, asks)
         self._open = {number: self._model.call(operation) for number, operation in self._operations.items()}
@@ -111,7 +111,7 @@ class Requests(Judge):
         explanations = by_key.get(key, self._firsts)
         others = tuple(other for other in waiting if other != request and other in self._operations
                        and repr(self._operations[other].key) == key)  # fmt: skip
-        remaining: set[Explanation] = set()
+        remaining: set[PartialLinearization] = set()
         for explanation in explanations:
             remaining.update(self._fitting(explanation, request, call, others))
         if not remaining:
@@ -122,8 +122,8 @@ class Requests(Judge):
         return tuple(sorted(by_key.items()))
 
     def _fitting(
-        self, explanation: Explanation, request: int, call: Call | None, others: tuple[int, ...]
-    ) -> Iterator[Explanation]:
+        self, explanation: PartialLinearization, request: int, call: Call | None, others: tuple[int, ...]
+    ) -> Iterator[PartialLinearization]:
         state, after = explanation
         if call is None:  # the request failed, so it must have had no effect
             if request not in after:
@@ -151,7 +151,7 @@ class Requests(Judge):
                 return False
         return True
 
-    def _settled(self, state: State, after: tuple[int | Call, ...]) -> Explanation | None:
+    def _settled(self, state: State, after: tuple[int | Call, ...]) -> PartialLinearization | None:
         """Return the linearization with its leading completed calls applied to ``state``; None if it is invalid."""
         if not self._runs(state, after):
             return None
@@ -159,7 +159,7 @@ class Requests(Judge):
         while applied < len(after) and not isinstance(call := after[applied], int):
             state = self._model.step(state, call)
             applied += 1
-        return Explanation(state, after[applied:])
+        return PartialLinearization(state, after[applied:])
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a pending request that the model would allow to complete, as it now waits for ever; else ""."""
@@ -175,7 +175,7 @@ class Requests(Judge):
         return ""
 
 
-def _operations(model: str | OwnModel, asks: Mapping[int, Ask]) -> dict[int, Operation]:
+def _operations(model: str | CustomModel, asks: Mapping[int, PlannedRequest]) -> dict[int, Operation]:
     """Convert the requests to operations of ``model``, by number. Raises :class:`BadRequest` for an unknown one."""
     history = History(REQUESTS)
     for ask in asks.values():
@@ -183,7 +183,7 @@ def _operations(model: str | OwnModel, asks: Mapping[int, Ask]) -> dict[int, Ope
     return dict(zip(asks, as_model(history, model), strict=True))
 
 
-class Deliveries(Judge):
+class DeliveryMonitor(PropertyMonitor):
     """Monitors a property of deliveries: total order, agreement, no duplicates, or a user-defined check."""
 
     first: Any = ()
@@ -236,17 +236,17 @@ class _Delivery:
     time_s: float = 0.0
 
 
-Check = str | OwnModel | Delivered
+Check = str | CustomModel | Delivered
 
 
-def judge_of(check: Check | None, asks: Mapping[int, Ask], names: list[str]) -> Judge:
+def make_monitor(check: Check | None, asks: Mapping[int, PlannedRequest], names: list[str]) -> PropertyMonitor:
     """Create the monitor for ``check``. Raises :class:`BadRequest` if there is no check of that name."""
     if check is None:
-        return Judge()
-    if isinstance(check, OwnModel):
-        return Requests(check, asks)
+        return PropertyMonitor()
+    if isinstance(check, CustomModel):
+        return LinearizabilityMonitor(check, asks)
     if isinstance(check, Delivered) or check in CHECKS:
-        return Deliveries(check, names)
+        return DeliveryMonitor(check, names)
     if check in NAMES:
-        return Requests(check, asks)
+        return LinearizabilityMonitor(check, asks)
     raise BadRequest(f"check = {check!r}: expected a function or one of {', '.join((*NAMES, *CHECKS))}")

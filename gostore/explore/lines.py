@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from gostore.protocol.node import Core, Me, Request
 
 
-class Act(NamedTuple):
+class TracedEffect(NamedTuple):
     """One effect of a callback, and the source line that caused it.
 
     ``kind`` is ``send``, ``save``, ``reply`` or ``deliver``. ``line`` is 0 if the call did not come from the user's
@@ -31,15 +31,15 @@ _ACTS: Final[dict[CodeType, str]] = {
 }
 
 
-def acts_in(callback: Callable[[], object], filename: str) -> list[Act]:
+def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedEffect]:
     """Run ``callback`` under a tracer and return its effects in order. ``filename`` identifies the user's source."""
-    acts: list[Act] = []
+    acts: list[TracedEffect] = []
 
     def look(frame: FrameType, event: str, _: Any) -> None:
         if event == "call" and frame.f_code in _ACTS:
             kind = _ACTS[frame.f_code]
             lines = _lines_above(frame, filename)
-            acts.append(Act(kind, (lines[0] if kind == "save" else lines[-1]) if lines else 0))
+            acts.append(TracedEffect(kind, (lines[0] if kind == "save" else lines[-1]) if lines else 0))
 
     previous_tracer = sys.gettrace()
     sys.settrace(look)

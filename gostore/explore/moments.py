@@ -12,13 +12,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.core.intervals import share_interval
-from gostore.explore.futures import DRAWN, Futures
-from gostore.explore.run import judges_of
+from gostore.core.intervals import proportion_interval
+from gostore.explore.futures import DRAWN, RecoverabilitySearch
+from gostore.explore.run import normalize_checks
 from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup, setup
 from gostore.explore.turning import NETWORKS_OF, TurningPoint
-from gostore.explore.world import Budget, Rules, Step, World
+from gostore.explore.world import Budget, GlobalState, Rules, Step
 from gostore.protocol.program import Runnable
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack
@@ -26,7 +26,7 @@ from gostore.recordings.noted import BEGUN, MESSAGE, REQUEST, TIMER, timer_of
 from gostore.recordings.recording import RecordedStep
 
 if TYPE_CHECKING:
-    from gostore.explore.repeated import Repeated
+    from gostore.explore.repeated import RecordingReplay
 
 NEAR: Final = 40
 """The number of steps before the violation that are examined one by one.
@@ -35,15 +35,15 @@ Earlier steps are bisected, because examining a step needs a separate replay.
 """
 
 
-class Moments:
+class RecordedTurningPointSearch:
     """Searches the steps of a recorded run for its turning point. The run violates ``check`` or ``always``."""
 
     def __init__(
-        self, repeated: Repeated, programs: Mapping[str, Runnable], check: Any, always: Invariant | None,
+        self, repeated: RecordingReplay, programs: Mapping[str, Runnable], check: Any, always: Invariant | None,
         worlds_max: int, limit_s: float,
     ) -> None:  # fmt: skip
         self._repeated, self._programs = repeated, programs
-        self._judge, self._always = judges_of(check, always)
+        self._judge, self._always = normalize_checks(check, always)
         self._worlds_max, self._end_s = worlds_max, time.monotonic() + limit_s
         self.complete = True
 
@@ -79,7 +79,7 @@ class Moments:
         def look() -> bool:
             rules = config.rules(NETWORKS_OF[config.channels], Budget(timers=1))
             world = rules.first()
-            futures = Futures(rules, self._always, False, self._worlds_max, self._end_s)
+            futures = RecoverabilitySearch(rules, self._always, False, self._worlds_max, self._end_s)
             if given is None:
                 lost = futures.is_lost(world)
                 if lost is None:
@@ -112,7 +112,7 @@ class Moments:
             return None
 
 
-def _step_of(rules: Rules, world: World, given: RecordedStep) -> Step | None:
+def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | None:
     """Return the model checker's step in ``world`` for a recorded message delivery or timer expiry, or None."""
     names, messages = rules.nodes.names, rules.nodes.messages
     for step in rules.steps(world):
@@ -128,14 +128,14 @@ def _step_of(rules: Rules, world: World, given: RecordedStep) -> Step | None:
 
 
 def turning_point_of(
-    repeated: Repeated, programs: Mapping[str, Runnable], check: Any, always: Invariant | None, worlds_max: int,
+    repeated: RecordingReplay, programs: Mapping[str, Runnable], check: Any, always: Invariant | None, worlds_max: int,
     limit_s: float,
 ) -> TurningPoint:  # fmt: skip
     """Find the turning point of a replayed recording. Raises :class:`BadRequest` if the run has no violation."""
     last = repeated.broken_at
     if not last or not repeated.violation:
         raise BadRequest("nothing is wrong in this run, as far as this check can tell: name another check")
-    moments = Moments(repeated, programs, check, always, worlds_max, limit_s)
+    moments = RecordedTurningPointSearch(repeated, programs, check, always, worlds_max, limit_s)
     step = moments.first_lost(last)
     if repeated.steps[step - 1].kind == REQUEST:
         step = moments.first_fatal(step, last)
@@ -143,5 +143,5 @@ def turning_point_of(
     return TurningPoint(
         step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
         0, "", last - step, repeated.violation.partition("\n")[0], moments.complete,
-        1.0 if moments.complete else share_interval([1.0], DRAWN)[1], repeated.space_time,
+        1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], repeated.space_time,
     )  # fmt: skip

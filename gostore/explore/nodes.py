@@ -1,8 +1,8 @@
 """The memoized transition function of the nodes: each callback runs only once for a given state and event.
 
 The effect of a callback depends only on its node's state and on the event. Node states and messages are therefore
-numbered, and :meth:`Nodes.after` caches each outcome. A search then consists mostly of lookups: the student's code runs
-a few thousand times for millions of steps.
+numbered, and :meth:`NodeTransitions.after` caches each outcome. A search then consists mostly of lookups: the student's
+code runs a few thousand times for millions of steps.
 
 **Saves.** As in every cluster, a save is on disk before any later action leaves the node. The only crash point within a
 callback is therefore the moment before a saved value reaches the disk. :attr:`Outcome.cuts` holds the outcomes of such
@@ -19,9 +19,17 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.slots import PolicySource
-from gostore.explore.answers import Answers
-from gostore.explore.apps import CLOCK, NAMES, Apps, Callbacks, Depends, Elsewhere, Ran
-from gostore.explore.lines import Act
+from gostore.explore.answers import FixedRandom
+from gostore.explore.apps import (
+    CLOCK,
+    NAMES,
+    CallbackResult,
+    Callbacks,
+    HiddenStateFound,
+    LocalCallbacks,
+    RemoteProgramHost,
+)
+from gostore.explore.lines import TracedEffect
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
 from gostore.protocol.program import Runnable
@@ -34,8 +42,8 @@ CUTS_MAX: Final = 4
 """The maximum number of saves in one callback for which the search tries a crash just before the save."""
 
 
-class TooMany(Exception):
-    """Raised when the search would run more callbacks than :attr:`Nodes.callbacks_max` allows."""
+class CallbackLimitReached(Exception):
+    """Raised when the search would run more callbacks than :attr:`NodeTransitions.callbacks_max` allows."""
 
 
 class Event(NamedTuple):
@@ -61,14 +69,14 @@ class Message(NamedTuple):
     copy: int = 0
 
 
-class Told(NamedTuple):
+class VisibleEffects(NamedTuple):
     """The effects of a callback that clients and the application see: replies (request, ok, value) and deliveries."""
 
     replies: tuple[tuple[int, bool, bytes], ...] = ()
     delivered: tuple[bytes, ...] = ()
 
 
-NOTHING: Final = Told()
+NOTHING: Final = VisibleEffects()
 
 
 @dataclass(slots=True, eq=False)
@@ -80,7 +88,7 @@ class Outcome:
 
     state: int
     sent: tuple[int, ...]
-    told: Told = NOTHING
+    told: VisibleEffects = NOTHING
     notes: tuple[str, ...] = ()
     failed: Failed | None = None
     cuts: tuple[Outcome, ...] = ()
@@ -112,11 +120,12 @@ class State:
                 yield index
 
 
-class Parts:
+class TrackedStateParts:
     """The optional parts of a node's state that the search tracks, in addition to attributes, timers and disk.
 
-    Each :class:`Depends` adds a part. ``clock`` and ``life`` say whether the clock and the incarnation number are
-    tracked. ``shared`` names the global variables ``("", name)`` and class attributes ``(class, name)`` that change.
+    Each :class:`HiddenStateFound` adds a part. ``clock`` and ``life`` say whether the clock and the incarnation number
+    are tracked. ``shared`` names the global variables ``("", name)`` and class attributes ``(class, name)`` that
+    change.
     """
 
     def __init__(self) -> None:
@@ -124,14 +133,14 @@ class Parts:
         self.life = False
         self.shared: set[tuple[str, str]] = set()
 
-    def add(self, error: Depends) -> None:
+    def add(self, error: HiddenStateFound) -> None:
         if error.what == CLOCK:
             self.clock = True
         else:
             self.shared.add(error.what)
 
 
-class Nodes:
+class NodeTransitions:
     """Numbers the states and messages of all nodes, and memoizes the transitions between the states.
 
     ``programs`` and ``names`` have one entry for each node. ``requests`` maps a request number to its kind and
@@ -143,7 +152,7 @@ class Nodes:
         programs: list[Runnable],
         names: list[str],
         requests: Mapping[int, tuple[str, tuple[Any, ...]]],
-        parts: Parts,
+        parts: TrackedStateParts,
         answers: str = "any",
     ) -> None:
         self.names = names
@@ -151,7 +160,7 @@ class Nodes:
         self.messages: list[Message] = []
         self.callbacks = 0
         self.callbacks_max = float("inf")
-        self.answers = Answers(answers)
+        self.answers = FixedRandom(answers)
         self._programs = programs
         self._requests = requests
         self._parts = parts
@@ -161,9 +170,9 @@ class Nodes:
         """Maps a message number to the number of its next copy."""
         self._known: dict[tuple[int, Event], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
-        local_apps = Apps(programs, self.answers, parts.shared, parts.clock)
+        local_apps = LocalCallbacks(programs, self.answers, parts.shared, parts.clock)
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
-                     if isinstance(program, Elsewhere)}  # fmt: skip
+                     if isinstance(program, RemoteProgramHost)}  # fmt: skip
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
         parts.life = NAMES in parts.shared or any("life" in program.source.source for program in programs)
 
@@ -179,13 +188,13 @@ class Nodes:
     def adopt(self, node: int, driver: Driver) -> int:
         """Copy the current state of a running simulated node into the model, and return its number."""
         core = driver.core
-        effects = _Seen(node, core.saved, driver.life, driver.timers_left(), core.clock())
+        effects = _EffectCollector(node, core.saved, driver.life, driver.timers_left(), core.clock())
         return self._remember(effects, self._apps[node].adopt(node, core, effects.disk, driver.life))
 
     def after(self, state: int, event: Event) -> Outcome:
         """Return the outcome of ``event`` in the node state ``state``, running the callback only the first time.
 
-        Raises :class:`Depends` and :class:`PolicyError`.
+        Raises :class:`HiddenStateFound` and :class:`PolicyError`.
         """
         outcome = self._known.get((state, event))
         if outcome is None:
@@ -194,7 +203,7 @@ class Nodes:
 
     def down(self, node: int, machine: SimNode) -> int:
         """Return the state number for a simulated node that is down, based on the contents of its disk."""
-        return self._remember(_Seen(node, SavedValue(machine.disk).open(), machine.incarnation, [], 0.0), -1)
+        return self._remember(_EffectCollector(node, SavedValue(machine.disk).open(), machine.incarnation, [], 0.0), -1)
 
     def crash(self, state: int) -> int:
         """Return the number of the state that results when the node crashes in ``state``."""
@@ -205,7 +214,7 @@ class Nodes:
         if event.kind == "start":
             return self._start(before.node, before.disk, before.life + 1, before.clock_s)
         assert before.app >= 0, "a node that is down gets no events"
-        effects = _Seen(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        effects = _EffectCollector(before.node, before.disk, before.life, list(before.timers), before.clock_s)
         args = self._arguments(effects, event)
         self._count()
         result = self._apps[before.node].run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
@@ -215,10 +224,10 @@ class Nodes:
 
     def _count(self) -> None:
         if self.callbacks >= self.callbacks_max:
-            raise TooMany
+            raise CallbackLimitReached
         self.callbacks += 1
 
-    def _arguments(self, effects: _Seen, event: Event) -> tuple[Any, ...]:
+    def _arguments(self, effects: _EffectCollector, event: Event) -> tuple[Any, ...]:
         """Return the arguments of the callback for ``event``. For a timer, also remove it and advance the clock."""
         if event.kind == "message":
             message = self.messages[event.what]
@@ -232,11 +241,11 @@ class Nodes:
         peers = tuple(name for name in self.names if name != self.names[node])
         self._count()
         result = self._apps[node].start(node, self.names[node], peers, life, disk, clock_s)
-        return self._perform(_Seen(node, disk, life, [], clock_s), result)
+        return self._perform(_EffectCollector(node, disk, life, [], clock_s), result)
 
     # outcomes
 
-    def _perform(self, effects: _Seen, ran: Ran) -> Outcome:
+    def _perform(self, effects: _EffectCollector, ran: CallbackResult) -> Outcome:
         """Turn a callback's actions into an :class:`Outcome`.
 
         The main outcome assumes that every save reaches the disk; its ``cuts`` cover a crash before each save.
@@ -258,7 +267,7 @@ class Nodes:
                 effects.disk = written
         return effects.outcome(self._remember(effects, ran.app), tuple(cuts))
 
-    def _remember(self, effects: _Seen | State, app: int) -> int:
+    def _remember(self, effects: _EffectCollector | State, app: int) -> int:
         """Return the number of a node state, assigning one if it is new. ``app`` is -1 for a node that is down."""
         clock_s = effects.clock_s if self._parts.clock else 0.0
         timers = tuple(effects.timers) if app >= 0 else ()
@@ -296,10 +305,10 @@ class Nodes:
         """Yield every transition computed so far as (state before, event, outcome)."""
         return ((state, event, outcome) for (state, event), outcome in list(self._known.items()))
 
-    def acts(self, state: int, event: Event) -> list[Act]:
+    def acts(self, state: int, event: Event) -> list[TracedEffect]:
         """Return the effects of ``event`` in ``state`` with their source lines; empty if the class runs remotely."""
         before = self.states[state]
-        effects = _Seen(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        effects = _EffectCollector(before.node, before.disk, before.life, list(before.timers), before.clock_s)
         args = self._arguments(effects, event)
         return self._apps[before.node].acts(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
 
@@ -320,7 +329,7 @@ class Nodes:
         return state.view
 
 
-class _Seen:
+class _EffectCollector:
     """Accumulates the effects of a callback's actions while its :class:`Outcome` is built."""
 
     def __init__(
@@ -355,5 +364,7 @@ class _Seen:
                 self.failed = action
 
     def outcome(self, state: int, cuts: tuple[Outcome, ...] = ()) -> Outcome:
-        visible = Told(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
+        visible = (
+            VisibleEffects(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
+        )
         return Outcome(state, tuple(self.sent), visible, tuple(self.notes), self.failed, cuts)

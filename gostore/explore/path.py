@@ -19,19 +19,19 @@ import msgpack
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
-from gostore.explore.judges import Ask
+from gostore.explore.judges import PlannedRequest
 from gostore.explore.nodes import Event
-from gostore.explore.search import Failure, Invariant, judged
-from gostore.explore.world import Broken, Budget, Rules, Step, World
+from gostore.explore.search import Failure, Invariant, evaluate_invariant
+from gostore.explore.world import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.protocol.program import Runnable
 from gostore.protocol.texts import text_of as content_text
-from gostore.protocol.values import disclosed, enclosed, pack, unpack
+from gostore.protocol.values import embed_packed, pack, unpack, unpack_embedded
 
 PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
 _START: Final = Event("start")
 
-Told = tuple[str, int, Any, int]
+TokenStep = tuple[str, int, Any, int]
 """A step in the search-independent form that a replay token stores: (kind, node, what, cut)."""
 
 
@@ -46,16 +46,18 @@ class Token:
     channels: str
     network: str
     answers: str
-    asks: tuple[tuple[Ask, ...], ...]
+    asks: tuple[tuple[PlannedRequest, ...], ...]
     check: str | None
-    steps: tuple[Told, ...]
+    steps: tuple[TokenStep, ...]
     what: str
     kind: str
     classes: dict[str, str]
     """Maps a node name to the hash of its class. The key ``""`` stands for all nodes that are not listed."""
 
     def __str__(self) -> str:
-        asks = [[[ask.client, ask.node, ask.kind, enclosed(pack(ask.args))] for ask in client] for client in self.asks]
+        asks = [
+            [[ask.client, ask.node, ask.kind, embed_packed(pack(ask.args))] for ask in client] for client in self.asks
+        ]
         wire = [getattr(self, item.name) if item.name != "asks" else asks for item in fields(self)]
         return replay_token.text_of(msgpack.packb(wire), PREFIX)
 
@@ -69,7 +71,10 @@ class Token:
             data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
             wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
             nodes, channels, network, answers, asks, check, steps, what, kind, classes = wire
-            requests = tuple(tuple(Ask(a, b, c, tuple(disclosed(args))) for a, b, c, args in client) for client in asks)
+            requests = tuple(
+                tuple(PlannedRequest(a, b, c, tuple(unpack_embedded(args))) for a, b, c, args in client)
+                for client in asks
+            )
             parsed_steps = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
             return cls(int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes))
         except (ValueError, TypeError, msgpack.UnpackException) as error:
@@ -86,8 +91,8 @@ class Walk:
 
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
-        self.world: World
-        with contextlib.suppress(Broken):  # the initial state already fails, so there is no state and no step
+        self.world: GlobalState
+        with contextlib.suppress(ViolationFound):  # the initial state already fails, so there is no state and no step
             self.world = rules.first()
         self.sent: list[list[int]] = rules.sent_before(getattr(self, "world", None))
         """The numbers of the messages that each node has sent so far, in order."""
@@ -100,7 +105,7 @@ class Walk:
         clone._arrived = set(self._arrived)
         return clone
 
-    def told(self, step: Step) -> Told:
+    def told(self, step: Step) -> TokenStep:
         """Convert a step that is enabled in the current state to the form that a token stores."""
         what = step.what
         if step.kind in ("message", "double"):
@@ -113,7 +118,7 @@ class Walk:
             what = next(index for index, (name, _) in enumerate(timers) if name == what)
         return step.kind, step.node, what, step.cut
 
-    def step_of(self, told: Told) -> Step:
+    def step_of(self, told: TokenStep) -> Step:
         """Convert a token's step to a :class:`Step` in the current state, and mark its message as delivered.
 
         Raises :class:`BadRequest` if the message or timer does not exist.
@@ -133,7 +138,7 @@ class Walk:
             ) from None
 
     def take(self, step: Step) -> None:
-        """Execute ``step``. Raises :class:`~gostore.explore.world.Broken` if it causes a violation."""
+        """Execute ``step``. Raises :class:`~gostore.explore.world.ViolationFound` if it causes a violation."""
         outcome = self.rules.outcome(self.world, step)
         shown = outcome.cuts[step.cut - 1] if step.cut else outcome
         self.sent[step.node] += shown.sent
@@ -147,11 +152,11 @@ class Walk:
             yield step
             try:
                 self.take(step)
-            except Broken:
+            except ViolationFound:
                 return
 
 
-def tell(rules: Rules, steps: Iterable[Step]) -> tuple[Told, ...]:
+def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
     """Convert a sequence of steps to the form that a token stores. The last step may cause a violation."""
     walk = Walk(rules)
     encoded = []
@@ -161,14 +166,14 @@ def tell(rules: Rules, steps: Iterable[Step]) -> tuple[Told, ...]:
     return tuple(encoded)
 
 
-def follow(rules: Rules, steps: Iterable[Told]) -> None:
+def follow(rules: Rules, steps: Iterable[TokenStep]) -> None:
     """Execute the steps of a token, stopping at the first violation."""
     walk = Walk(rules)
     for _ in walk.along(map(walk.step_of, steps)):
         pass
 
 
-def budget_of(steps: Iterable[Told]) -> Budget:
+def budget_of(steps: Iterable[TokenStep]) -> Budget:
     """Return the budget of timers, crashes and duplicates that is sufficient for these steps."""
     steps = list(steps)
     kinds = [step[0] for step in steps]
@@ -176,7 +181,7 @@ def budget_of(steps: Iterable[Told]) -> Budget:
     return Budget(kinds.count("timer"), crashes, kinds.count("double"))
 
 
-def shortened(rules: Rules, failure: Failure, always: Invariant | None) -> Failure:
+def shrink_counterexample(rules: Rules, failure: Failure, always: Invariant | None) -> Failure:
     """Shrink a counterexample by removing, one at a time, the steps that the violation does not need."""
     steps, index = list(failure.steps), 0
     while index < len(steps):
@@ -196,21 +201,21 @@ def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Inva
             return None
         try:
             world = rules.after(world, step)
-        except Broken as error:
+        except ViolationFound as error:
             return steps[: index + 1] if error.kind == failure.kind else None
-        if failure.kind == "always" and always is not None and judged(always, rules.apps(world.nodes)):
+        if failure.kind == "always" and always is not None and evaluate_invariant(always, rules.apps(world.nodes)):
             return steps[: index + 1]
     return steps if failure.kind == "waits" and rules.is_stuck(world) else None
 
 
-def texts_of(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
+def describe_steps(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
     """Yield a one-line description of each step, executing the steps from the initial state."""
     walk = Walk(rules)
     for step in walk.along(steps):
         yield text_of(rules, walk.world, step)
 
 
-def text_of(rules: Rules, world: World, step: Step) -> str:
+def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
     """Return a one-line description of ``step``, which is taken in the global state ``world``."""
     names = rules.nodes.names
     name = names[step.node]

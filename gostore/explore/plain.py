@@ -6,11 +6,11 @@ optimized searches with it.
 
 from __future__ import annotations
 
-from gostore.explore.search import Failure, Invariant, judged
-from gostore.explore.world import Broken, Rules, Step, World
+from gostore.explore.search import Failure, Invariant, evaluate_invariant
+from gostore.explore.world import GlobalState, Rules, Step, ViolationFound
 
 
-class PlainSearch:
+class ReferenceSearch:
     """An unoptimized search with the same interface as :class:`~gostore.explore.search.Search`.
 
     If ``below`` is given, it looks only for counterexamples with fewer steps than that.
@@ -23,12 +23,12 @@ class PlainSearch:
         self._always = always
         self._judged: dict[tuple[int, ...], str] = {}
         self._below = below
-        self._from: dict[World, tuple[World, Step] | None] = {}
-        self._levels: list[list[World]] = [[] for _ in range(sum(rules.budget) + 1)]
+        self._from: dict[GlobalState, tuple[GlobalState, Step] | None] = {}
+        self._levels: list[list[GlobalState]] = [[] for _ in range(sum(rules.budget) + 1)]
         self.level = self._position = 0
         try:
             self._enqueue(rules.first(), None)
-        except Broken as error:
+        except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, [])
 
     @property
@@ -48,14 +48,14 @@ class PlainSearch:
             else:
                 self.complete = True
 
-    def _search(self, world: World) -> None:
+    def _search(self, world: GlobalState) -> None:
         if self._below is not None and len(self._path(world)) + 1 >= self._below:
             return
         quiet = True
         for step in self.rules.steps(world):
             try:
                 after = self.rules.after(world, step)
-            except Broken as error:
+            except ViolationFound as error:
                 self.failure = Failure(str(error), error.kind, [*self._path(world), step])
                 return
             quiet = quiet and (after == world or step.kind in ("crash", "restart"))
@@ -67,18 +67,18 @@ class PlainSearch:
             if violation:
                 self.failure = Failure(violation, "waits", self._path(world))
 
-    def _enqueue(self, world: World, came_from: tuple[World, Step] | None) -> None:
+    def _enqueue(self, world: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
         if world in self._from:
             return
         self._from[world] = came_from
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
         self._levels[used].append(world)
         if self._always is not None and world.nodes not in self._judged:
-            self._judged[world.nodes] = violation = judged(self._always, self.rules.apps(world.nodes))
+            self._judged[world.nodes] = violation = evaluate_invariant(self._always, self.rules.apps(world.nodes))
             if violation:
                 self.failure = Failure(violation, "always", self._path(world))
 
-    def _path(self, world: World) -> list[Step]:
+    def _path(self, world: GlobalState) -> list[Step]:
         steps: list[Step] = []
         while (came_from := self._from[world]) is not None:
             world, step = came_from

@@ -12,19 +12,19 @@ import pickle
 import types
 from typing import Any, Final, NoReturn
 
-from gostore.explore.answers import Answers
-from gostore.explore.states import copied_as_usual, slots_of
+from gostore.explore.answers import FixedRandom
+from gostore.explore.states import defines_slots, uses_default_pickling
 from gostore.protocol.node import Core, Me, Request
 
 REFUSED_MAX: Final = 20
 """After this many failed attempts, the fast path is no longer tried for a node's object."""
 
 
-class _Refused(Exception):
+class _NotPlainData(Exception):
     """Raised when the fast pickler meets a value that is not plain data."""
 
 
-class QuickCopies:
+class FastCopier:
     """Makes fast copies of one node's protocol object. :meth:`freeze` returns None if the state is not plain data."""
 
     def __init__(self, core: Core) -> None:
@@ -98,8 +98,8 @@ def _is_usual(cls: type) -> bool:
     """Return whether ``__dict__`` fully describes an instance of ``cls``: no slots, ``__new__`` or pickling hooks."""
     return (
         "__new__" not in {name for base in cls.__mro__[:-1] for name in vars(base)}
-        and copied_as_usual(cls)
-        and not slots_of(cls)
+        and uses_default_pickling(cls)
+        and not defines_slots(cls)
         and not any(hasattr(cls, name) for name in ("__setstate__", "__getnewargs__", "__getnewargs_ex__"))
         and getattr(cls, "__getstate__", None) is getattr(object, "__getstate__", None)
     )
@@ -124,10 +124,10 @@ def _request(number: int, kind: str, args: tuple[Any, ...], answered: bool) -> R
 
 
 def _refuse(_: object) -> NoReturn:
-    raise _Refused
+    raise _NotPlainData
 
 
 _TABLE: Final[dict[type, Any]] = {
     Request: _reduced,
-    **dict.fromkeys((Core, Me, Answers, types.MethodType, types.BuiltinMethodType), _refuse),
+    **dict.fromkeys((Core, Me, FixedRandom, types.MethodType, types.BuiltinMethodType), _refuse),
 }

@@ -5,7 +5,7 @@ from the recording instead of the simulated network: :class:`RecordedCluster` ho
 recorded step that delivers or fires it. Clock readings and random numbers come from the recording too.
 
 As long as the class behaves as it did, each callback issues the same actions, which are compared with a recorded
-checksum. The first mismatch is where the replay diverges; see :attr:`gostore.explore.repeated.Repeated.parted`.
+checksum. The first mismatch is where the replay diverges; see :attr:`gostore.explore.repeated.RecordingReplay.parted`.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from operator import attrgetter, itemgetter
 from typing import Any, Final, cast
 
 from gostore.check.history import Operation
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
-from gostore.explore.search import Invariant, judged
-from gostore.protocol import opened
+from gostore.explore.search import Invariant, evaluate_invariant
+from gostore.protocol import open_programs
 from gostore.protocol.driver import Driver, Timer
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
 from gostore.protocol.program import Runnable
@@ -41,17 +41,17 @@ from gostore.recordings.noted import (
     COPY,
     MESSAGE,
     REQUEST,
-    Noted,
+    RecordingProtocol,
+    checksum_actions,
     key_of_timer,
-    summed,
     timer_of,
 )
-from gostore.recordings.recording import Asked, Happened, RecordedStep, Recording
-from gostore.recordings.remembered import Remembered
-from gostore.recordings.states import Surroundings, restored_app
-from gostore.sim.base import Options
+from gostore.recordings.recording import ExternalEvent, RecordedRequest, RecordedStep, Recording
+from gostore.recordings.remembered import MemoryInputLog
+from gostore.recordings.states import ModuleVariables, restore_app
+from gostore.sim.base import SimOptions
 from gostore.sim.loop import Processor
-from gostore.sim.protocol_process import Names, NodeWire, Place
+from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.sim.world import SimNode
 from gostore.testbed.protocols import PRINTED_MAX
@@ -63,7 +63,7 @@ MOMENT_S: Final = 1e-7
 
 
 @dataclass(frozen=True, slots=True)
-class Parted:
+class Divergence:
     """The point at which a replay diverges from its recording: the ``step`` number, the ``node``, and a description."""
 
     step: int
@@ -74,12 +74,12 @@ class Parted:
         return self.sentence
 
 
-class _Ended(Exception):
+class _ReplayEnded(Exception):
     """Raised to end a replay when the next recorded step cannot be executed."""
 
 
 @dataclass(slots=True, eq=False)
-class _Sent:
+class _HeldMessage:
     """A message that a node has sent during the replay, held until the recording delivers it."""
 
     to: str
@@ -91,7 +91,7 @@ class _Sent:
     arrived: bool = False
 
 
-class _Given:
+class _ReplayProgram:
     """Wraps a protocol so that its nodes get the recorded clock readings, random numbers and saved values."""
 
     def __init__(self, program: Runnable, cluster: Callable[[], RecordedCluster], names: tuple[str, ...]) -> None:
@@ -120,7 +120,7 @@ class _Given:
         return core
 
 
-class _Reads:
+class _RecordedReads:
     """Replays the values that the current callback read from clocks and from the machine's entropy source."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
@@ -165,7 +165,7 @@ class _HeldTimer:
         """Do nothing, because nothing was scheduled."""
 
 
-class _GivenDriver(Driver):
+class _ReplayDriver(Driver):
     """A driver for replays, in which a save completes only at the step at which the recording says it did."""
 
     saving: bytes | None = None
@@ -174,21 +174,21 @@ class _GivenDriver(Driver):
         self.saving = data
 
 
-class _GivenWire(NodeWire):
+class _ReplayWire(NodeWire):
     """The wire of one node incarnation during a replay. It holds messages and timers instead of scheduling them."""
 
     _cluster: Any
 
-    def _new_driver(self, names: Names, clock: Clock) -> Driver:
+    def _new_driver(self, names: NodeNames, clock: Clock) -> Driver:
         life, peers, *_ = self._cluster.begun[self._place.name].what
         self._node.incarnation = life
-        return _GivenDriver(
+        return _ReplayDriver(
             self._node.env, self._place.program, self, peers=tuple(peers), life=life, clock=clock,
             figures=self._place.figures,
         )  # fmt: skip
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
-        sent = _Sent(to, number, stamp, self._scheduler.now, label, data)
+        sent = _HeldMessage(to, number, stamp, self._scheduler.now, label, data)
         self._cluster.sent.setdefault((self._place.name, number), []).append(sent)
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
@@ -206,10 +206,10 @@ class RecordedCluster(SimProtocolCluster):
         self.played = recording
         self.begun: dict[str, RecordedStep] = {}
         """Maps each node to the recorded step of its most recent start."""
-        self.sent: dict[tuple[str, int], list[_Sent]] = {}
+        self.sent: dict[tuple[str, int], list[_HeldMessage]] = {}
         """Maps (sender, message number) to the messages sent. Each incarnation of a sender restarts the numbers at 1.
         """
-        self.parted: Parted | None = None
+        self.parted: Divergence | None = None
         self.taken = 0
         """The number of recorded steps that have been replayed."""
         self.wrong = ""
@@ -235,24 +235,24 @@ class RecordedCluster(SimProtocolCluster):
         }  # fmt: skip
         reference = weakref.ref(self)
         names = recording.nodes
-        _, programs, ends = opened(programs[names[0]], programs)
-        replaying = {name: _Given(program, cast(Any, reference), names) for name, program in programs.items()}
+        _, programs, ends = open_programs(programs[names[0]], programs)
+        replaying = {name: _ReplayProgram(program, cast(Any, reference), names) for name, program in programs.items()}
         super().__init__(
             len(names), replaying[names[0]],
-            Options(name="recording", processor=Processor(0.0, 0.0), virtual_s_max=VIRTUAL_S_MAX, hashed=False),
+            SimOptions(name="recording", processor=Processor(0.0, 0.0), virtual_s_max=VIRTUAL_S_MAX, hashed=False),
             others=replaying, channels="lossy",
         )  # fmt: skip
         self._programs_end += ends
         self.channels = recording.channels
         self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
-        self.reads = _Reads(lambda: self.sim.now)
+        self.reads = _RecordedReads(lambda: self.sim.now)
 
-    def wire_of(self, place: Place, node: SimNode) -> NodeWire:
-        return _GivenWire(self, place, node)
+    def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
+        return _ReplayWire(self, place, node)
 
-    def noted(self, place: Place, life: int) -> Noted:
+    def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
         """Return an inactive recorder, because a replay is not recorded again."""
-        return Noted(place.program, Remembered(life, active=False), float)
+        return RecordingProtocol(place.program, MemoryInputLog(life, active=False), float)
 
     async def recording(self) -> Recording:
         """Return the recording that this cluster replays."""
@@ -268,7 +268,7 @@ class RecordedCluster(SimProtocolCluster):
         self._record_faults(self.sim.client().env, lambda: scheduler.now)
         try:
             await self._perform()
-        except _Ended:
+        except _ReplayEnded:
             pass
         await self._put_on_disks()
 
@@ -300,7 +300,7 @@ class RecordedCluster(SimProtocolCluster):
         if self._is_broken():
             return
         for name, why in self.played.ended.items() if self._until >= len(self._steps) else ():
-            self._terminate(name, Life.KILLED if "killed" in why else Life.CRASHED)
+            self._terminate(name, ProcessState.KILLED if "killed" in why else ProcessState.CRASHED)
 
     async def _put_on_disks(self) -> None:
         """Write the nodes' saved values to their simulated disks, so that a search from here can restart the nodes."""
@@ -310,7 +310,7 @@ class RecordedCluster(SimProtocolCluster):
                 saved.open()
                 await saved.write(data)
 
-    def _time_of(self, event: Happened) -> float:
+    def _time_of(self, event: ExternalEvent) -> float:
         """Return the time at which to replay an external event.
 
         A kill is recorded when it is requested, but the node may run a few more steps before it dies. The kill is
@@ -326,7 +326,7 @@ class RecordedCluster(SimProtocolCluster):
                 last_s = step.time_s
         return last_s + MOMENT_S / 2
 
-    def _terminate(self, name: str, life: Life) -> None:
+    def _terminate(self, name: str, life: ProcessState) -> None:
         if self._places[name].life.alive:
             self._kill_node(name)
             self._places[name].life = life
@@ -341,14 +341,14 @@ class RecordedCluster(SimProtocolCluster):
         slot = self._places[name]
         self.taken += 1
         if step.kind in (BEGUN, COPY):
-            self._terminate(name, Life.KILLED)
+            self._terminate(name, ProcessState.KILLED)
             self.begun[name] = step
             self._disks[name] = fields[2]
             self._power_on(slot)
             return
-        driver = cast(_GivenDriver | None, slot.driver)
+        driver = cast(_ReplayDriver | None, slot.driver)
         if driver is None or driver.core.failed:
-            if slot.life is Life.CRASHED and step.kind not in (MESSAGE, REQUEST):
+            if slot.life is ProcessState.CRASHED and step.kind not in (MESSAGE, REQUEST):
                 return  # a failed process takes a moment to exit, and may still have logged this
             raise self._end(f"{name} has ended")
         match step.kind:
@@ -391,7 +391,7 @@ class RecordedCluster(SimProtocolCluster):
     def resume(self, name: str, core: Core, copied: list[Any]) -> list[Action]:
         """Restore a node from a checkpoint, and return the actions that set its timers again."""
         app, writing, waiting, timers, sent, requests = copied
-        driver = cast(_GivenDriver, self._places[name].driver)
+        driver = cast(_ReplayDriver, self._places[name].driver)
         numbers: dict[int, int] = {}
 
         def number_of(number: int) -> int:
@@ -402,7 +402,7 @@ class RecordedCluster(SimProtocolCluster):
             return numbers[number]
 
         core.resume(
-            lambda cls: restored_app(app, core, Surroundings(cls), number_of), writing,
+            lambda cls: restore_app(app, core, ModuleVariables(cls), number_of), writing,
             [_ACTIONS[kind](*(map(number_of, parts[:1]) if kind == "Reply" else parts[:1]), *parts[1:])
              for kind, *parts in waiting],
         )  # fmt: skip
@@ -410,7 +410,7 @@ class RecordedCluster(SimProtocolCluster):
         driver.go_on(sent, {number_of(number): tuple(request) for number, request in requests.items()})
         return [SetTimer(timer_of(key), left_s) for key, left_s in timers]
 
-    def _message(self, to: str, sender: str, number: int, data: bytes) -> _Sent:
+    def _message(self, to: str, sender: str, number: int, data: bytes) -> _HeldMessage:
         """Return the message to deliver at a recorded step: the one that its sender has sent in this replay."""
         known = [sent for sent in self.sent.get((sender, number), ()) if sent.to == to]
         for sent in reversed(known):
@@ -418,7 +418,7 @@ class RecordedCluster(SimProtocolCluster):
                 sent.arrived = True
                 return sent
         if not known and (sender not in self.begun or sender in self._truncated):
-            return _Sent(to, number, 0, self.sim.now, label_of(unpack(data)), data)
+            return _HeldMessage(to, number, 0, self.sim.now, label_of(unpack(data)), data)
         if not known:
             raise self._end(f'{sender} does not send "{text_of(unpack(data))}" to {to}')
         if (sender, number) in self._altered:
@@ -437,10 +437,15 @@ class RecordedCluster(SimProtocolCluster):
     def _call(self, name: str, core: Core, function: Callable[..., list[Action]], *args: Any) -> list[Action]:
         actions = function(*args)
         step = self._step
-        if self.parted is None and step is not None and step.kind != COPY and summed(actions, core) != step.did[0]:
+        if (
+            self.parted is None
+            and step is not None
+            and step.kind != COPY
+            and checksum_actions(actions, core) != step.did[0]
+        ):
             if step.did[0] == 0 and self._is_last(step):
                 return []  # the node was killed during this callback, before any of its actions took effect
-            self.parted = Parted(self.taken, name, f"{name} answers differently at step {self.taken}: {step}")
+            self.parted = Divergence(self.taken, name, f"{name} answers differently at step {self.taken}: {step}")
         return actions
 
     def _is_last(self, step: RecordedStep) -> bool:
@@ -448,16 +453,16 @@ class RecordedCluster(SimProtocolCluster):
         following = next((later for later in self._steps[self.taken :] if later.node == step.node), None)
         return following is None or following.kind == BEGUN
 
-    def _end(self, why: str) -> _Ended:
+    def _end(self, why: str) -> _ReplayEnded:
         """Record that the current step cannot be executed, and return the exception that ends the replay."""
         if self.parted is None:
-            self.parted = Parted(self.taken, self._step.node if self._step else "", why)
+            self.parted = Divergence(self.taken, self._step.node if self._step else "", why)
         self.taken -= 1
-        return _Ended()
+        return _ReplayEnded()
 
     def _is_broken(self) -> bool:
         if self._always is not None and not self.wrong:
-            self.wrong = judged(self._always, self.running_apps())
+            self.wrong = evaluate_invariant(self._always, self.running_apps())
         return bool(self.wrong)
 
     # the interface for a search that starts from this state
@@ -481,7 +486,7 @@ class RecordedCluster(SimProtocolCluster):
 
     # the client history
 
-    def _invoke(self, index: int, asked: Asked) -> None:
+    def _invoke(self, index: int, asked: RecordedRequest) -> None:
         argument = {"node": asked.node, "args": unpack(asked.args)}
         self._operations[index] = self.history.invoke(asked.process, asked.kind, None, argument)
 
@@ -490,7 +495,7 @@ class RecordedCluster(SimProtocolCluster):
         if (pending := self._open.pop(request, None)) is not None:
             self._answers[pending[1]] = ok, data
 
-    def _return(self, index: int, asked: Asked) -> None:
+    def _return(self, index: int, asked: RecordedRequest) -> None:
         """Complete an operation in the client history with the node's reply, or with its recorded failure."""
         operation = self._operations[index]
         answer = self._answers.get(index)
@@ -508,14 +513,14 @@ class RecordedCluster(SimProtocolCluster):
 
     # external events
 
-    def _replay_event(self, event: Happened) -> None:
+    def _replay_event(self, event: ExternalEvent) -> None:
         data = dict(event.data)
         if event.kind == "fault":
             self._publish_fault(data["fault"], data["arguments"])
             start_step = self.begun.get(data["arguments"].get("node"))
             # In a simulation, a node may be killed and restarted at the same time; do not kill the new incarnation.
             if data["fault"] in _ENDING and start_step is not None and start_step.time_s < event.time_s:
-                self._terminate(start_step.node, Life.KILLED)
+                self._terminate(start_step.node, ProcessState.KILLED)
             return
         cause = data.pop("cause", None)
         if (node := self.sim.nodes.get(event.node)) is not None:

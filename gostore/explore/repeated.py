@@ -14,17 +14,17 @@ from gostore.check.answer import check as check_run
 from gostore.check.history import Operation
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.explore.moments import turning_point_of
-from gostore.explore.recorded import MOMENT_S, Parted, RecordedCluster
-from gostore.explore.run import judges_of
+from gostore.explore.recorded import MOMENT_S, Divergence, RecordedCluster
+from gostore.explore.run import normalize_checks
 from gostore.explore.search import Invariant
 from gostore.explore.turning import LIMIT_S, WORLDS_MAX, TurningPoint
-from gostore.explore.unrepeatable import why_unlike
-from gostore.protocol import beside, prepare, programs
+from gostore.explore.unrepeatable import explain_divergence
+from gostore.protocol import auxiliary_programs, prepare, programs
 from gostore.protocol.program import Runnable
-from gostore.recordings.recording import RecordedStep, Recording, opened_recording
+from gostore.recordings.recording import RecordedStep, Recording, as_recording
 
 
-class Repeated:
+class RecordingReplay:
     """The result of replaying a recorded run in a simulated cluster; see :func:`gostore.replay`.
 
     ``cluster`` is paused after the last replayed step; you can read its ``history``, ``deliveries``, ``apps()``,
@@ -56,7 +56,7 @@ class Repeated:
         return self.cluster.taken
 
     @property
-    def parted(self) -> Parted | None:
+    def parted(self) -> Divergence | None:
         return self.cluster.parted
 
     @property
@@ -86,11 +86,11 @@ class Repeated:
         """Return the number of steps that had been replayed by the time ``time_s``."""
         return min(bisect_right(self.steps, time_s + MOMENT_S, key=attrgetter("time_s")), self.cluster.taken)
 
-    def at(self, step: int) -> Repeated:
+    def at(self, step: int) -> RecordingReplay:
         """Replay the same recording again, and pause after ``step`` steps."""
         if type(step) is not int or not 0 <= step <= len(self.steps):
             raise BadRequest(f"at({step!r}): this recording has the steps 1 to {len(self.steps):,}")
-        return Repeated(self.recording, self._programs, self._check, self._always, step, self.steps)
+        return RecordingReplay(self.recording, self._programs, self._check, self._always, step, self.steps)
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the run after which no message order could prevent the violation.
@@ -114,7 +114,7 @@ class Repeated:
         if self.parted is None or not self.cluster.begun:
             return ""
         facts = next(iter(self.cluster.begun.values())).what[4]
-        return why_unlike(self.recording, self._programs, facts)
+        return explain_divergence(self.recording, self._programs, facts)
 
     def __repr__(self) -> str:
         parts = [f"{self.violation or 'nothing is wrong'}, after {self.broken_at or self.step} steps"]
@@ -130,23 +130,23 @@ def _time_of(fact: Any) -> float | None:
     return time_s
 
 
-def repeat(
+def replay_recording(
     recording: Recording | str | os.PathLike[str], protocol: Any, *, check: Any = None, always: Invariant | None = None,
     others: Mapping[str, Any] | None = None,
-) -> Repeated:  # fmt: skip
+) -> RecordingReplay:  # fmt: skip
     """Replay a recording, or the recording in a file, with the class ``protocol``; see :func:`gostore.replay`."""
-    loaded = opened_recording(recording)
+    loaded = as_recording(recording)
     program, overrides = prepare(protocol), programs(others, loaded.channels)
     if unknown := [node for node in overrides if node not in loaded.nodes]:
         raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(loaded.nodes)}")
-    used = dict.fromkeys(loaded.nodes, program) | beside(program) | overrides
+    used = dict.fromkeys(loaded.nodes, program) | auxiliary_programs(program) | overrides
     try:
-        return Repeated(loaded, {name: used[name] for name in loaded.nodes}, check, always)
+        return RecordingReplay(loaded, {name: used[name] for name in loaded.nodes}, check, always)
     except (ValueError, TypeError, IndexError, KeyError, struct.error) as error:
         raise Corrupt(f"this recording cannot be replayed, because part of it is malformed: {error!r:.200}") from error
 
 
-def repeat_run(recording: Recording, programs: Mapping[str, Runnable], check: Any) -> Repeated:
+def repeat_run(recording: Recording, programs: Mapping[str, Runnable], check: Any) -> RecordingReplay:
     """Replay the recording of a simulation with its original classes. ``check`` is as for :func:`gostore.check`."""
-    _, always = judges_of(check, None)
-    return Repeated(recording, programs, None if always is not None else check, always)
+    _, always = normalize_checks(check, None)
+    return RecordingReplay(recording, programs, None if always is not None else check, always)

@@ -16,13 +16,13 @@ from collections import defaultdict
 from typing import Final
 
 from gostore.explore.nodes import Event
-from gostore.explore.search import seen_outside
+from gostore.explore.search import is_externally_visible
 from gostore.explore.world import Rules
 
 _ALL: Final = -1
 
 
-def repeats_change_nothing(rules: Rules) -> bool:
+def is_duplicate_independent(rules: Rules) -> bool:
     """Return whether delivering any message a second time would have no new effect.
 
     ``rules`` must belong to a completed search of the network in which each message arrives at most once.
@@ -57,7 +57,7 @@ def repeats_change_nothing(rules: Rules) -> bool:
         for bit, known in by_message.items():
             if bit:
                 outcome = nodes.after(state, Event("message", bit.bit_length() - 1))
-                if outcome.state != state or seen_outside(outcome) or _bits_of(outcome.sent) & ~known:
+                if outcome.state != state or is_externally_visible(outcome) or _bits_of(outcome.sent) & ~known:
                     return False
     return True
 

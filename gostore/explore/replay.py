@@ -15,11 +15,11 @@ from typing import Any, Final, cast
 from gostore.check.answer import check as check_run
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
-from gostore.explore.answers import Answers, first_name
-from gostore.explore.blame import enough
+from gostore.explore.answers import FixedRandom, first_unique_id
+from gostore.explore.blame import minimal_failing_subset
 from gostore.explore.judges import Delivered
 from gostore.explore.path import Token, Walk, budget_of, follow, hash_of
-from gostore.explore.search import Invariant, judged
+from gostore.explore.search import Invariant, evaluate_invariant
 from gostore.explore.setup import Setup
 from gostore.explore.turning import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
 from gostore.explore.world import Step
@@ -44,7 +44,7 @@ ASK_TIMEOUT_S: Final = 1e6
 MOMENT_S: Final = 1e-6
 
 
-class Held:
+class ManualNetwork:
     """A simulated network that holds every message until :meth:`deliver` is called for it."""
 
     own = True
@@ -63,10 +63,10 @@ class Held:
         deliver(target, source, data)
 
 
-class _Directed:
+class _DirectedCore:
     """Wraps a node's core for a replay: timers fire only on command, and clock and randomness match the search."""
 
-    def __init__(self, core: Core, answers: Answers, director: Director) -> None:
+    def __init__(self, core: Core, answers: FixedRandom, director: Director) -> None:
         self._core = core
         self._answers = answers
         self._director = director
@@ -94,7 +94,7 @@ class _Directed:
         return call
 
 
-class _Program:
+class _DirectedProgram:
     """Wraps a protocol so that each of its nodes runs under the control of a :class:`Director`."""
 
     def __init__(self, program: Runnable, director: Director) -> None:
@@ -107,9 +107,9 @@ class _Program:
         if saved != director.disks.get(name):
             director.strayed = True
         index = list(director.names).index(name)
-        answers = Answers(director.token.answers, index, first_name(index, options["life"]))
+        answers = FixedRandom(director.token.answers, index, first_unique_id(index, options["life"]))
         options |= {"rng": answers, "clock": lambda: director.clocks.get(name, 0.0)}
-        core = _Directed(self._program.core(name, peers, saved=saved, **options), answers, director)
+        core = _DirectedCore(self._program.core(name, peers, saved=saved, **options), answers, director)
         director.cores[name] = core
         return cast(Core, core)
 
@@ -129,7 +129,7 @@ class Director:
         """Whether a node restarted with other disk contents than in the search, so that another seed is needed."""
         self.disks: dict[str, bytes | None] = {}
         self.clocks: dict[str, float] = {}
-        self.cores: dict[str, _Directed] = {}
+        self.cores: dict[str, _DirectedCore] = {}
         self.due: dict[tuple[str, Any], float] = {}
         """Maps (node, timer name) to the virtual time at which the timer is due."""
         self.found, self.always = found, always
@@ -140,9 +140,11 @@ class Director:
         # Do a dry run first: only running the steps reveals which variables belong to a node's state.
         found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
         self._walk = Walk(found.rules(token.network, budget, token.answers))
-        self._carrier = Held()
+        self._carrier = ManualNetwork()
         self._asked: list[asyncio.Task[Any]] = []
-        directed = {name: _Program(program, self) for name, program in zip(found.names, found.programs, strict=True)}
+        directed = {
+            name: _DirectedProgram(program, self) for name, program in zip(found.names, found.programs, strict=True)
+        }
         self.cluster: SimProtocolCluster = simulate(
             len(directed),
             protocol=cast(Any, directed["n1"]),
@@ -243,7 +245,7 @@ class Director:
         if isinstance(check, Delivered):
             self.violation = check(cluster.deliveries)
             if self.violation:
-                self.about = tuple(enough(cluster.deliveries, check))
+                self.about = tuple(minimal_failing_subset(cluster.deliveries, check))
         elif check is not None and (last or check != "agreement"):
             result = check_run(cluster, check)
             self.violation = "" if result or result.verdict == "unknown" else result.sentence
@@ -264,15 +266,17 @@ class Director:
 
         ``facts`` gives the evidence for each node; the default is the node's last event.
         """
-        self.violation = judged(always, nodes)
+        self.violation = evaluate_invariant(always, nodes)
         if not self.violation:
             return
-        guilty = enough(list(nodes), lambda names: judged(always, {name: nodes[name] for name in names}))
+        guilty = minimal_failing_subset(
+            list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})
+        )
         latest = {event.node: event for event in self.cluster.events}
         self.about = tuple(facts.get(name) or latest[name] for name in guilty)
 
 
-class Replayed:
+class CounterexampleReplay:
     """The result of replaying a counterexample in a simulated cluster.
 
     ``cluster`` is paused after the last step; you can read its ``apps()``, ``history``, ``events`` and ``failures``.
@@ -344,7 +348,7 @@ class Replayed:
         return cast(str, self.space_time()._repr_html_())
 
 
-def perform(token: Token, found: Setup, always: Invariant | None = None) -> Replayed:
+def perform(token: Token, found: Setup, always: Invariant | None = None) -> CounterexampleReplay:
     """Replay the steps of a token in a simulation, trying seeds until the disks match those of the search.
 
     Raises :class:`BadRequest` if the class does not behave as it did in the search.
@@ -355,12 +359,12 @@ def perform(token: Token, found: Setup, always: Invariant | None = None) -> Repl
         if not director.strayed:
             break
         director.cluster.stop_sync()
-    return Replayed(director)
+    return CounterexampleReplay(director)
 
 
 def replay(
     token: str, protocol: Any, *, always: Invariant | None = None, others: Mapping[str, Any] | None = None
-) -> Replayed:
+) -> CounterexampleReplay:
     """Replay a counterexample that :func:`gostore.explore` has found: ``gs.replay(found.token, Turn)``.
 
     Raises :class:`BadRequest` if the token is damaged, or if the class differs from the one that was searched.

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
 from gostore.core.errors import BadRequest
-from gostore.explore.continued import Continued
+from gostore.explore.continued import JournalContinuation
 from gostore.explore.futures import NO_MORE
 from gostore.explore.path import Token
-from gostore.explore.replay import Replayed, perform
+from gostore.explore.replay import CounterexampleReplay, perform
 from gostore.explore.schedule import schedule_of
 from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup
@@ -43,11 +43,11 @@ class Exploration:
     _always: Invariant | None = None
     _budget: Budget = NO_MORE
     """The numbers of timers, crashes and duplicates that the search allowed."""
-    _replayed: Replayed | None = None
+    _replayed: CounterexampleReplay | None = None
     _schedule: Any = _UNKNOWN
     _later: Token | None = None
     """The counterexample of a search with ``start``. Its steps are meaningful only from that starting state."""
-    continued: Continued | None = None
+    continued: JournalContinuation | None = None
     """For a search with ``start``, the counterexample as events that extend the journal of the starting run."""
 
     def __bool__(self) -> bool:
@@ -71,7 +71,7 @@ class Exploration:
             self._schedule = schedule_of(self._token, self._setup, self._always)
         return cast(list[tuple[Any, ...]] | None, self._schedule)
 
-    def replay(self) -> Replayed:
+    def replay(self) -> CounterexampleReplay:
         """Replay the counterexample in a simulated cluster. Raises :class:`BadRequest` if there is none."""
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to repeat: {self.sentence}")

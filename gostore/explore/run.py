@@ -12,28 +12,28 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.check.answer import check as judged_history
-from gostore.check.own import OwnModel, is_own
-from gostore.core.arguments import own_number
+from gostore.check.own import CustomModel, is_custom_model
+from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import ConfigError, PolicyError
 from gostore.explore.answers import KINDS
 from gostore.explore.before import history_after
-from gostore.explore.chance import chance_changes_nothing
-from gostore.explore.continued import Continued
-from gostore.explore.exact import ExactSearch
-from gostore.explore.growing import GrowingSearch
+from gostore.explore.chance import is_random_independent
+from gostore.explore.continued import JournalContinuation
+from gostore.explore.exact import ExactlyOnceSearch
+from gostore.explore.growing import DuplicatingSearch
 from gostore.explore.growth import growing_attribute
-from gostore.explore.judges import Delivered, Requests
-from gostore.explore.nodes import TooMany
-from gostore.explore.path import Token, budget_of, hash_of, shortened, tell, texts_of
-from gostore.explore.plain import PlainSearch
-from gostore.explore.repeats import repeats_change_nothing
+from gostore.explore.judges import Delivered, LinearizabilityMonitor
+from gostore.explore.nodes import CallbackLimitReached
+from gostore.explore.path import Token, budget_of, describe_steps, encode_steps, hash_of, shrink_counterexample
+from gostore.explore.plain import ReferenceSearch
+from gostore.explore.repeats import is_duplicate_independent
 from gostore.explore.result import Exploration
-from gostore.explore.search import Failure, Invariant, Search, seen_outside
+from gostore.explore.search import Failure, Invariant, Search, is_externally_visible
 from gostore.explore.setup import Setup, setup
 from gostore.explore.world import Budget, Rules
 from gostore.system.garbage import fewer_collections
-from gostore.system.watched import StatusLine, is_watched
-from gostore.usercode.bounds import MEMORY_BYTES_MAX, Bounds, data_bytes, lift
+from gostore.system.watched import StatusLine, is_interactive
+from gostore.usercode.bounds import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
 from gostore.viz.scene import plural
 
 FIRST_WORLDS: Final = 50_000
@@ -84,16 +84,16 @@ LOOK_S: Final = 0.1
 SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
-AnySearch = Search | PlainSearch
+AnySearch = Search | ReferenceSearch
 
 
-def judges_of(check: Any, always: Invariant | None) -> tuple[Any, Invariant | None]:
+def normalize_checks(check: Any, always: Invariant | None) -> tuple[Any, Invariant | None]:
     """Normalize the arguments ``check`` and ``always`` into a check of replies or deliveries, and an invariant.
 
     A plain function passed as ``check`` is treated as the invariant. Raises :class:`ConfigError`.
     """
-    if is_own(check):
-        return OwnModel(check), always
+    if is_custom_model(check):
+        return CustomModel(check), always
     if callable(check) and not isinstance(check, Delivered):
         if always is not None:
             raise ConfigError("check and always are both functions: pass only one of them")
@@ -118,8 +118,8 @@ def search(
     worlds_max: int,
 ) -> Exploration:
     """Validate the arguments and run the model checker. :func:`gostore.explore` documents the arguments."""
-    nodes, timers, crashes, limit_s, worlds_max = map(own_number, (nodes, timers, crashes, limit_s, worlds_max))
-    check, always = judges_of(check, always)
+    nodes, timers, crashes, limit_s, worlds_max = map(from_numpy_scalar, (nodes, timers, crashes, limit_s, worlds_max))
+    check, always = normalize_checks(check, always)
     if always is not None and not callable(always):
         raise ConfigError(
             f"always = {always!r}: expected a function of the nodes' objects, which returns what is wrong"
@@ -138,8 +138,8 @@ def search(
     started_s = time.monotonic()
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
     config = setup(protocol, nodes, ask=ask, check=check, others=others, channels=channels, peek=peek, start=start)
-    session = _Course(config, Budget(timers, crashes), always, started_s + limit_s, worlds_max)
-    with Bounds(nodes).applied(), fewer_collections():
+    session = _SearchSession(config, Budget(timers, crashes), always, started_s + limit_s, worlds_max)
+    with ResourceLimits(nodes).applied(), fewer_collections():
         result = config.settled(session.run)
     result.wall_s = time.monotonic() - started_s
     return result
@@ -149,7 +149,7 @@ def has_no_effect(rules: Rules) -> bool:
     """Return whether messages were delivered, but none changed a node's state or caused any response."""
     arrived = [(state, outcome) for state, event, outcome in rules.nodes.callbacks_run() if event.kind == "message"]
     return bool(arrived) and not any(
-        outcome.state != state or outcome.sent or seen_outside(outcome) for state, outcome in arrived
+        outcome.state != state or outcome.sent or is_externally_visible(outcome) for state, outcome in arrived
     )
 
 
@@ -175,7 +175,7 @@ def _lacks_memory(search: AnySearch, memory: int) -> bool:
 
 
 @dataclass(slots=True)
-class _Course:
+class _SearchSession:
     """The state of one call of :func:`explore`: its configuration, limits and running searches."""
 
     config: Setup
@@ -196,7 +196,7 @@ class _Course:
     def run(self) -> Exploration:
         """Run the searches for each kind of random sequence, and return the result.
 
-        If this raises :class:`~gostore.explore.apps.Depends`, the caller tracks more state and calls it again.
+        If this raises :class:`~gostore.explore.apps.HiddenStateFound`, the caller tracks more state and calls it again.
         """
         self.worlds, self.stopped, self.repeats = 0, "", True
         memory = data_bytes() or 0
@@ -226,17 +226,17 @@ class _Course:
         """Return whether the completed search of ``rules`` also covers the random sequence ``answers``."""
         others = self.config.rules(rules.network, self.budget, answers).nodes
         looks_inside = self.always is not None and self.config.peek is None
-        return chance_changes_nothing(rules.nodes, others, looks_inside=looks_inside)
+        return is_random_independent(rules.nodes, others, looks_inside=looks_inside)
 
     def _begin(self, answers: str) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
         config, always = self.config, self.always
         if config.channels == "fifo":
-            return [PlainSearch(config.rules("fifo", self.budget, answers), always)]
-        growing = GrowingSearch(config.rules("growing", self.budget, answers), always)
+            return [ReferenceSearch(config.rules("fifo", self.budget, answers), always)]
+        growing = DuplicatingSearch(config.rules("growing", self.budget, answers), always)
         # Without crashes, every request must get a reply as long as no message is lost.
         looks_for_stuck = config.check is not None and not self.budget.crashes
-        once = (ExactSearch if looks_for_stuck else Search)(growing.rules.again("once", self.budget), always)
+        once = (ExactlyOnceSearch if looks_for_stuck else Search)(growing.rules.again("once", self.budget), always)
         # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
         repeats = self.budget.timers and any(state.timers for state in growing.rules.nodes.states)
         return [growing, once] if repeats else [once, growing]
@@ -248,7 +248,7 @@ class _Course:
         """
         most = min(STUCK_WORLDS_MAX, self.worlds_max)
         for search in self.searches:
-            if isinstance(search, ExactSearch):
+            if isinstance(search, ExactlyOnceSearch):
                 while search.waits is None and not search.complete and search.worlds < most and not self._is_late():
                     search.advance(self._look_worlds)
                 if (failure := search.failure or search.waits) is not None:
@@ -270,7 +270,7 @@ class _Course:
                     self.stopped = self._why_stop(memory)
                     if self.stopped and search.failure is None and not search.complete:
                         return None
-                    if self._searched() >= WATCHED_WORLDS and is_watched():
+                    if self._searched() >= WATCHED_WORLDS and is_interactive():
                         line.show(f"{self._searched():,} worlds so far")
                 if search.failure is not None or (search.complete and self._is_enough(search)):
                     self.stopped = ""
@@ -278,7 +278,7 @@ class _Course:
                 if self._searched() >= self.worlds_max:
                     self.stopped = f"there are more than {self.worlds_max:,} worlds"
                     break
-        except TooMany:
+        except CallbackLimitReached:
             self.stopped = f"it has called the class more than {nodes.callbacks:,} times"
         except KeyboardInterrupt:
             self.stopped = INTERRUPTED
@@ -295,7 +295,7 @@ class _Course:
         The schedule never depends on time, so every machine gets the same result.
         """
         last = len(self.searches) - 1
-        if self.budget.crashes and isinstance(self.searches[last], GrowingSearch):
+        if self.budget.crashes and isinstance(self.searches[last], DuplicatingSearch):
             yield last, GLANCE_WORLDS
         yield 0, FIRST_WORLDS
         while True:
@@ -329,10 +329,10 @@ class _Course:
         rules = search.rules
         if rules.network != "once" or rules.budget.doubles:
             return True
-        if isinstance(search, ExactSearch) and search.waits is not None:
+        if isinstance(search, ExactlyOnceSearch) and search.waits is not None:
             search.failure = search.waits
             return True
-        if repeats_change_nothing(rules):
+        if is_duplicate_independent(rules):
             self.repeats = False
             return True
         self.worlds += search.worlds
@@ -412,7 +412,7 @@ class _Course:
         worlds = self._searched()
         rules, failure = self._shortest(search, failure)
         config, violation = self.config, failure.what
-        result = Exploration(violation, tuple(texts_of(rules, failure.steps)), worlds, False, violation)
+        result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), worlds, False, violation)
         result._setup, result._always = config, self.always
         if config.start is None:
             result._token = self._token(rules, failure)
@@ -420,14 +420,14 @@ class _Course:
                 result.found = result.sentence = result.replay().violation or violation
         else:
             result._later = self._token(rules, failure)
-            result.continued = Continued(config.start, rules, failure, self.always, config.peek)
-            if failure.kind == "check" and isinstance(rules.clients.judge, Requests):
+            result.continued = JournalContinuation(config.start, rules, failure, self.always, config.peek)
+            if failure.kind == "check" and isinstance(rules.clients.judge, LinearizabilityMonitor):
                 judged = judged_history(history_after(config.start, rules, failure.steps), config.check)
                 result.found = result.sentence = judged.sentence
         return result
 
     def _token(self, rules: Rules, failure: Failure) -> Token:
-        config, steps = self.config, tell(rules, failure.steps)
+        config, steps = self.config, encode_steps(rules, failure.steps)
         classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
         return Token(
             len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
@@ -440,11 +440,11 @@ class _Course:
 
         That search allows no more timers and crashes than ``failure`` uses.
         """
-        failure = shortened(search.rules, failure, self.always)
+        failure = shrink_counterexample(search.rules, failure, self.always)
         budget = Budget(*map(min, budget_of(failure.steps), search.rules.budget))
         rules = search.rules.again(search.rules.network, budget)
         below = len(failure.steps)
-        again = (PlainSearch if rules.network == "fifo" else Search)(rules, self.always, below=below)
+        again = (ReferenceSearch if rules.network == "fifo" else Search)(rules, self.always, below=below)
         most = SHORTER_MAX * (search.worlds + SLICE_WORLDS)
         try:
             while again.failure is None and not again.complete and again.worlds < most:

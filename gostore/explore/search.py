@@ -19,10 +19,10 @@ from dataclasses import dataclass, field
 from itertools import pairwise, product
 from typing import Any, Final, NamedTuple
 
-from gostore.check.answer import broken
+from gostore.check.answer import invariant_violation
 from gostore.explore.judges import Rejection
 from gostore.explore.nodes import Event, Outcome
-from gostore.explore.world import Broken, Budget, Rules, Step, World
+from gostore.explore.world import Budget, GlobalState, Rules, Step, ViolationFound
 
 NODE_BITS: Final = 24
 """The number of bits that one node's state number occupies in the key of a global state."""
@@ -49,7 +49,7 @@ class Failure:
     steps: list[Step]
 
 
-class Advance(NamedTuple):
+class SearchMove(NamedTuple):
     """The precomputed effect of one event in one node state, as changes to the key and mask of a global state.
 
     ``added`` is added to the key. ``sent`` has the bits of the new messages, and ``gone`` the bit of the consumed
@@ -67,7 +67,7 @@ class Advance(NamedTuple):
 
 
 @dataclass(slots=True)
-class _State:
+class _NodeMoves:
     """The cached moves for one node state. Sets of messages are bit masks.
 
     ``useless`` is the set of messages that have no effect in this state. ``moves`` maps a set of deliverable messages
@@ -77,11 +77,11 @@ class _State:
 
     node: int
     useless: int = 0
-    moves: dict[int, tuple[list[Advance], list[Advance]]] = field(default_factory=dict)
-    each: dict[int, list[Advance]] = field(default_factory=dict)
+    moves: dict[int, tuple[list[SearchMove], list[SearchMove]]] = field(default_factory=dict)
+    each: dict[int, list[SearchMove]] = field(default_factory=dict)
     """Maps the bit of a single message to its moves: the free one first, then those that use the budget."""
-    others: list[Advance] = field(default_factory=list)
-    asked: dict[int, list[Advance]] = field(default_factory=dict)
+    others: list[SearchMove] = field(default_factory=list)
+    asked: dict[int, list[SearchMove]] = field(default_factory=dict)
     waits: bool = False
     """Whether the node has a pending timer or is down, so that the global state is not quiescent."""
     number: int = -1
@@ -131,7 +131,7 @@ class Search:
         self._top = NODE_BITS * rules.count
         self._inbox = [0] * rules.count
         self._numbered = self._copied = 0
-        self._states: dict[int, _State] = {}
+        self._states: dict[int, _NodeMoves] = {}
         self._keys: list[int] = []
         self._masks: list[int] = []
         self._parents: list[int] = []
@@ -143,7 +143,7 @@ class Search:
         self._level = self._position = 0
         try:
             first = rules.first()
-        except Broken as error:
+        except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, [])
             return
         self._enqueue(*self._numbers_of(first), -1)
@@ -171,7 +171,7 @@ class Search:
 
     # a global state as a key and a mask
 
-    def _numbers_of(self, world: World) -> tuple[int, int]:
+    def _numbers_of(self, world: GlobalState) -> tuple[int, int]:
         key = world.clients << self._top
         for node, state in enumerate(world.nodes):
             key |= state << node * NODE_BITS
@@ -183,11 +183,11 @@ class Search:
         self._number_messages()
         return key, mask
 
-    def _world_of(self, index: int) -> World:
+    def _world_of(self, index: int) -> GlobalState:
         key, mask = self._numbers_at(index)
         nodes = tuple(key >> node * NODE_BITS & (1 << NODE_BITS) - 1 for node in range(self.rules.count))
         left = Budget(*((mask & bits).bit_count() for bits in (self._timers, self._crashes, self._doubles)))
-        return World(nodes, key >> self._top, mask >> self._head, left)
+        return GlobalState(nodes, key >> self._top, mask >> self._head, left)
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
         return self._keys[index], self._masks[index]
@@ -349,7 +349,7 @@ class Search:
         if self._always is not None and key & (1 << self._top) - 1 not in self._judged:
             self._judge(key)
 
-    def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[Advance]) -> None:
+    def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[SearchMove]) -> None:
         """Queue the successors for those ``moves`` that the remaining budget allows.
 
         All of them use some budget, except for starting a node that is down.
@@ -398,8 +398,8 @@ class Search:
         self._number_messages()
         return outcome
 
-    def _prepare_state(self, number: int, node: int) -> _State:
-        state = self._states[number] = _State(node, number=number)
+    def _prepare_state(self, number: int, node: int) -> _NodeMoves:
+        state = self._states[number] = _NodeMoves(node, number=number)
         node_state = self.rules.nodes.states[number]
         if node_state.app < 0:  # the search started from a simulation in which the node was down
             state.useless = state.known = -1
@@ -417,10 +417,10 @@ class Search:
             state.others.append(self._move(number, node, outcome, 0, self._crashes)._replace(ends=True))
         return state
 
-    def _moves(self, number: int, state: _State, left: int) -> tuple[list[Advance], list[Advance]]:
+    def _moves(self, number: int, state: _NodeMoves, left: int) -> tuple[list[SearchMove], list[SearchMove]]:
         """Compute and cache the free and the budgeted moves for delivering each message in the bit set ``left``."""
-        moves: list[Advance] = []
-        costly: list[Advance] = []
+        moves: list[SearchMove] = []
+        costly: list[SearchMove] = []
         rest = left
         while rest:
             bit = rest & -rest
@@ -435,17 +435,17 @@ class Search:
         state.moves[left] = moves, costly
         return moves, costly
 
-    def _arriving(self, number: int, state: _State, bit: int) -> list[Advance]:
+    def _arriving(self, number: int, state: _NodeMoves, bit: int) -> list[SearchMove]:
         """Return the moves for one message: normal delivery first, then the variants that use the budget.
 
         A message without any effect has no moves, and is marked as useless in this state.
         """
         message = self.rules.nodes.original(bit.bit_length() - 1 - self._head)
         outcome = self._outcome(number, Event("message", message))
-        if outcome.state == number and not outcome.sent and not seen_outside(outcome):
+        if outcome.state == number and not outcome.sent and not is_externally_visible(outcome):
             state.useless |= bit
             return []
-        if seen_outside(outcome):
+        if is_externally_visible(outcome):
             state.telling |= bit
         move = self._move(number, state.node, outcome, bit, 0)
         moves = [move, *self._cuts(number, state.node, outcome, 0 if self._again else bit)]
@@ -455,11 +455,11 @@ class Search:
             ]
         return moves
 
-    def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> Advance:
-        outcomes = (outcome,) if seen_outside(outcome) else ()
-        return Advance(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
+    def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> SearchMove:
+        outcomes = (outcome,) if is_externally_visible(outcome) else ()
+        return SearchMove(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
 
-    def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[Advance]:
+    def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[SearchMove]:
         """Return the moves in which the node crashes before one of the outcome's saves is on disk, and restarts.
 
         ``cost`` is the budget that the interrupted step itself uses.
@@ -469,7 +469,7 @@ class Search:
             started = self._outcome(cut.state, Event("start"))
             added = started.state - number << node * NODE_BITS
             sent = self._sent(cut) | self._sent(started)
-            moves.append(Advance(added, sent, (cut, started), gone, self._crashes | cost, True))
+            moves.append(SearchMove(added, sent, (cut, started), gone, self._crashes | cost, True))
         return moves
 
     def _sent(self, outcome: Outcome) -> int:
@@ -523,7 +523,7 @@ class Search:
         """Check the invariant in the state that was added last. If it is violated, record that and return True."""
         assert self._always is not None
         nodes = [key >> shift & (1 << NODE_BITS) - 1 for shift in range(0, self._top, NODE_BITS)]
-        violation = judged(self._always, self.rules.apps(nodes))
+        violation = evaluate_invariant(self._always, self.rules.apps(nodes))
         self._judged[key & (1 << self._top) - 1] = violation
         if violation:
             self._fail(violation, "always", self.worlds - 1)
@@ -562,16 +562,16 @@ class Search:
             try:
                 if self._numbers_of(self.rules.after(before, step)) == wanted:
                     return step
-            except Broken:
+            except ViolationFound:
                 continue
         raise AssertionError("the search and its rules differ")
 
-    def _last(self, world: World) -> tuple[Step, Broken]:
+    def _last(self, world: GlobalState) -> tuple[Step, ViolationFound]:
         """Return the first enabled step in ``world`` that causes a violation, together with its error."""
         for step in self.rules.steps(world):
             try:
                 self.rules.after(world, step)
-            except Broken as error:
+            except ViolationFound as error:
                 return step, error
         raise AssertionError("the search and its rules differ")
 
@@ -589,14 +589,14 @@ def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
     return ranks
 
 
-def seen_outside(outcome: Outcome) -> bool:
+def is_externally_visible(outcome: Outcome) -> bool:
     """Return whether an outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
     return bool(outcome.told.replies or outcome.told.delivered or outcome.failed)
 
 
-def judged(always: Invariant, apps: Mapping[str, Any]) -> str:
+def evaluate_invariant(always: Invariant, apps: Mapping[str, Any]) -> str:
     """Evaluate the invariant ``always`` on the nodes' objects; return the violation, or "" if it holds."""
     try:
-        return broken(always, apps)
+        return invariant_violation(always, apps)
     except AssertionError as error:
         return str(error) or "an assertion failed"

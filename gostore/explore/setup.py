@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.explore.apps import NODES_MAX, Depends
-from gostore.explore.before import asks_before, heard_before
-from gostore.explore.clients import REQUESTS_MAX, Before, Clients
-from gostore.explore.judges import Ask, Check, judge_of
-from gostore.explore.nodes import Nodes, Parts
+from gostore.explore.apps import NODES_MAX, HiddenStateFound
+from gostore.explore.before import earlier_requests, summarize_initial_history
+from gostore.explore.clients import REQUESTS_MAX, Clients, InitialHistory
+from gostore.explore.judges import Check, PlannedRequest, make_monitor
+from gostore.explore.nodes import NodeTransitions, TrackedStateParts
 from gostore.explore.world import PEEK, Budget, Rules
 from gostore.protocol import prepare, programs
 from gostore.protocol.program import Runnable
@@ -36,16 +36,16 @@ class Setup:
     names: tuple[str, ...]
     programs: tuple[Runnable, ...]
     channels: str
-    asks: tuple[tuple[Ask, ...], ...]
+    asks: tuple[tuple[PlannedRequest, ...], ...]
     check: Check | None
     peek: str | None = None
     start: SimProtocolCluster | None = None
-    parts: Parts = field(default_factory=Parts)
+    parts: TrackedStateParts = field(default_factory=TrackedStateParts)
 
     def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
         """Build new transition rules for a network model, a budget and a kind of random sequence (``answers``).
 
-        The rules may raise :class:`Depends`, so use them within :meth:`settled`.
+        The rules may raise :class:`HiddenStateFound`, so use them within :meth:`settled`.
         """
         numbered = {
             client * REQUESTS_MAX + position: ask
@@ -55,24 +55,26 @@ class Setup:
         names = list(self.names)
         requests = {number: (ask.kind, ask.args) for number, ask in numbered.items()}
         if self.start is None:
-            judge = judge_of(self.check, numbered, names)
-            before = Before(judge.first)
+            judge = make_monitor(self.check, numbered, names)
+            before = InitialHistory(judge.first)
         else:
             others = len(self.asks) * REQUESTS_MAX
-            judge = judge_of(self.check, numbered | asks_before(self.start, names, others), names)
-            before = heard_before(judge, self.start, names, others)
+            judge = make_monitor(self.check, numbered | earlier_requests(self.start, names, others), names)
+            before = summarize_initial_history(judge, self.start, names, others)
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
-        nodes = Nodes(list(self.programs), names, requests, self.parts, answers)
+        nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers)
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         return Rules(nodes, clients, network, budget, self.peek, self.start)
 
     def settled(self, work: Callable[[], T]) -> T:
-        """Call ``work`` and return its result, restarting it whenever :class:`Depends` reveals more state to track."""
+        """Call ``work`` and return its result, restarting it whenever :class:`HiddenStateFound` reveals more state to
+        track.
+        """
         for _ in range(PARTS_MAX):
             try:
                 return work()
-            except Depends as error:
+            except HiddenStateFound as error:
                 self.parts.add(error)
         raise BadRequest(f"more than {PARTS_MAX} global variables change: keep them in the class")
 
@@ -96,7 +98,7 @@ def setup(
         raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
     names = tuple(f"n{number}" for number in range(1, nodes + 1))
     program, overrides = prepare(protocol), programs(others, channels)
-    requests = asks_of(ask, names)
+    requests = parse_client_requests(ask, names)
     if start is not None:
         check_start(start, names, {name: overrides.get(name, program) for name in names}, channels)
         # Reserve the request numbers that the simulation has used, by adding clients without requests.
@@ -132,7 +134,9 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
             )
 
 
-def asks_of(ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]) -> tuple[tuple[Ask, ...], ...]:
+def parse_client_requests(
+    ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]
+) -> tuple[tuple[PlannedRequest, ...], ...]:
     """Parse an ``ask`` argument, such as ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``, into requests by client."""
     if ask is None:
         return ()
@@ -151,13 +155,13 @@ def asks_of(ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]) -> tu
     return tuple(clients)
 
 
-def _ask(client: str, node: int, request: Any) -> Ask:
+def _ask(client: str, node: int, request: Any) -> PlannedRequest:
     kind, *args = (request,) if isinstance(request, str) else request if isinstance(request, list | tuple) else (None,)
     if not isinstance(kind, str):
         raise ConfigError(
             f"ask[{client!r}]: {request!r:.100} is not a request; write 'enter', or ('add', 5) with arguments"
         )
     try:
-        return Ask(client, node, kind, tuple(unpack(pack(list(args)))))
+        return PlannedRequest(client, node, kind, tuple(unpack(pack(list(args)))))
     except (TypeError, ValueError) as error:
         raise BadRequest(f"ask[{client!r}]: {kind}: {error}") from None

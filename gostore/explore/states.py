@@ -29,7 +29,7 @@ _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeT
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
 
 
-class Uncomparable(TypeError):
+class UncomparableValue(TypeError):
     """Raised for a value in a node's state that cannot be copied or compared. ``kind`` is the name of its type."""
 
     def __init__(self, value: object, why: str = "") -> None:
@@ -59,16 +59,16 @@ class Constants:
         return id(value) in self._indexes
 
     def freeze(self, value: object) -> bytes:
-        """Serialize ``value``, writing each constant as its index in the table. Raises :class:`Uncomparable`."""
+        """Serialize ``value``, writing each constant as its index in the table. Raises :class:`UncomparableValue`."""
         data = io.BytesIO()
         try:
             _Freezer(data, self).dump(value)
-        except Uncomparable:
+        except UncomparableValue:
             raise
         except MemoryError:
             raise  # the search has exhausted the memory; this value is not at fault
         except Exception as error:  # any class inside the user's object may raise anything
-            raise Uncomparable(value, str(error)) from None
+            raise UncomparableValue(value, str(error)) from None
         return data.getvalue()
 
     def thaw(self, data: bytes, core: Core | None = None) -> Any:
@@ -92,7 +92,7 @@ class _Freezer(pickle.Pickler):
                 return NotImplemented
             if value.__closure__ is None or value.__module__.startswith("gostore."):
                 return constant, (self._constants.place_of(value),)
-            bare = _Bare.of(value, self._constants)
+            bare = _FunctionCode.of(value, self._constants)
             return _function, (bare, value.__defaults__, value.__kwdefaults__, value.__closure__)
         if isinstance(value, types.CellType):
             try:
@@ -118,23 +118,27 @@ def constant(place: int) -> Any:
     raise AssertionError("only a thawer knows the constants")
 
 
-class _Bare:
+class _FunctionCode:
     """The constant part of a function: its code and globals, without its closure and default arguments."""
 
     def __init__(self, function: types.FunctionType) -> None:
         self.code, self.globals = function.__code__, function.__globals__
 
     @staticmethod
-    def of(function: types.FunctionType, constants: Constants) -> _Bare:
+    def of(function: types.FunctionType, constants: Constants) -> _FunctionCode:
         for known in constants.found:
-            if type(known) is _Bare and known.code is function.__code__ and known.globals is function.__globals__:
+            if (
+                type(known) is _FunctionCode
+                and known.code is function.__code__
+                and known.globals is function.__globals__
+            ):
                 return known
-        bare = _Bare(function)
+        bare = _FunctionCode(function)
         constants.place_of(bare)
         return bare
 
 
-def _function(bare: _Bare, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
+def _function(bare: _FunctionCode, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
     function = types.FunctionType(bare.code, bare.globals, None, defaults, closure)
     function.__kwdefaults__ = keyword_defaults
     return function
@@ -148,7 +152,7 @@ def _fill(cell: Any, value: Any) -> None:
 
 
 def key_of(value: Any) -> Any:
-    """Return a hashable key that is equal for structurally equal values. Raises :class:`Uncomparable`."""
+    """Return a hashable key that is equal for structurally equal values. Raises :class:`UncomparableValue`."""
     return _Keys().of(value, 0)
 
 
@@ -166,7 +170,7 @@ class _Keys:
         if kind is bool or kind is float:
             return kind.__name__, repr(value)
         if depth > DEPTH_MAX:
-            raise Uncomparable(value, f"it is nested more than {DEPTH_MAX} deep")
+            raise UncomparableValue(value, f"it is nested more than {DEPTH_MAX} deep")
         depth += 1
         if kind is tuple:
             return "tuple", *[self.of(item, depth) for item in value]
@@ -206,9 +210,9 @@ class _Keys:
             yield self.of(value.__self__, depth)
             return
         kind: Any = type(value)
-        if copied_as_usual(kind):
+        if uses_default_pickling(kind):
             attributes = getattr(value, "__dict__", None)
-            if attributes is not None and not slots_of(kind) and not isinstance(value, _CONTAINERS):
+            if attributes is not None and not defines_slots(kind) and not isinstance(value, _CONTAINERS):
                 for name in sorted(attributes):
                     yield name
                     yield self.of(attributes[name], depth)
@@ -225,7 +229,7 @@ class _Keys:
         except MemoryError:
             raise  # the search has exhausted the memory; this value is not at fault
         except Exception as error:  # any class inside the user's object may raise anything
-            raise Uncomparable(value, str(error)) from None
+            raise UncomparableValue(value, str(error)) from None
         if isinstance(parts, str):
             yield parts
             return
@@ -245,21 +249,23 @@ _CONTAINERS: Final = (dict, list, set, frozenset, tuple, int, float, str, bytes)
 
 
 @functools.lru_cache(maxsize=10_000)
-def copied_as_usual(cls: Any) -> bool:
+def uses_default_pickling(cls: Any) -> bool:
     """Return whether ``cls`` uses the default pickling, overriding neither ``__reduce__`` nor ``__reduce_ex__``."""
     return all(getattr(cls, name) is getattr(object, name) for name in ("__reduce_ex__", "__reduce__"))
 
 
 @functools.lru_cache(maxsize=10_000)
-def slots_of(cls: type) -> bool:
+def defines_slots(cls: type) -> bool:
     return any(vars(base).get("__slots__") for base in cls.__mro__)
 
 
 def attribute_at_fault(held: dict[str, Any], test: Callable[[Any], object]) -> str:
-    """Return the name of the first attribute in ``held`` for which ``test`` raises :class:`Uncomparable`, or ""."""
+    """Return the name of the first attribute in ``held`` for which ``test`` raises :class:`UncomparableValue`, or
+    "".
+    """
     for name, value in held.items():
         try:
             test(value)
-        except Uncomparable:
+        except UncomparableValue:
             return name
     return ""

@@ -25,15 +25,15 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import share_interval
-from gostore.explore.course import Course, step_now
-from gostore.explore.deeds import deed, forgotten_before, is_power_cut, line_of, undoing
-from gostore.explore.futures import DRAWN, Futures
+from gostore.core.intervals import proportion_interval
+from gostore.explore.course import FailureTrace, resolve_token_step
+from gostore.explore.deeds import describe_earlier_crash, describe_stale_overwrite, describe_step, is_power_cut, line_of
+from gostore.explore.futures import DRAWN, RecoverabilitySearch
 from gostore.explore.path import Token
 from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup
-from gostore.explore.undone import undone_before
-from gostore.explore.world import Budget, World
+from gostore.explore.undone import find_stale_overwrite
+from gostore.explore.world import Budget, GlobalState
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack
 from gostore.viz.scene import plural
@@ -121,10 +121,10 @@ class TurningPoint:
         return text + (str(self.picture()._repr_html_()) if self.picture is not None else "")
 
 
-class _Search:
+class _TurningPointSearch:
     """The search for the turning point of one counterexample."""
 
-    def __init__(self, course: Course, futures: Futures) -> None:
+    def __init__(self, course: FailureTrace, futures: RecoverabilitySearch) -> None:
         self._course = course
         self._futures = futures
         self.complete = True
@@ -142,7 +142,7 @@ class _Search:
         fallback = first if first in blamed and steps[first].kind != "request" else last
         return next((index for index in blamed if self._is_fatal(index)), fallback)
 
-    def _is_lost(self, world: World) -> bool:
+    def _is_lost(self, world: GlobalState) -> bool:
         lost = self._futures.is_lost(world)
         if lost is None:
             lost = self._futures.seems_lost(world)
@@ -152,13 +152,13 @@ class _Search:
     def _is_fatal(self, index: int) -> bool:
         course = self._course
         walk = course.only(course.pasts[index] - {index})
-        if walk is None or not self._futures.is_fatal(walk.world, step_now(walk, course.told[index])):
+        if walk is None or not self._futures.is_fatal(walk.world, resolve_token_step(walk, course.told[index])):
             return False
         self.complete = self.complete and not self._futures.is_over()
         return True
 
 
-def _only_repeats(course: Course, index: int) -> bool:
+def _only_repeats(course: FailureTrace, index: int) -> bool:
     """Return whether a step is a timer expiry that only resends messages, which the network could duplicate anyway."""
     step = course.steps[index]
     if step.kind != "timer":
@@ -167,7 +167,7 @@ def _only_repeats(course: Course, index: int) -> bool:
     return bool(sent[index]) and sent[index] <= set().union(*sent[:index])
 
 
-def _is_asked_in_vain(course: Course, index: int) -> bool:
+def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
     """Return whether a step sends the very request that never gets a reply. Sending it is not the bug."""
     clients, step = course.rules.clients, course.steps[index]
     if step.kind != "request":
@@ -196,9 +196,9 @@ def turning_point(
 
     def look() -> TurningPoint:
         rules = found.rules(NETWORKS_OF[token.channels], Budget(), token.answers)
-        course = Course.of(rules, token.steps)
+        course = FailureTrace.of(rules, token.steps)
         answers = not any(map(is_power_cut, course.steps))
-        search = _Search(course, Futures(rules, always, answers, worlds_max, end_s))
+        search = _TurningPointSearch(course, RecoverabilitySearch(rules, always, answers, worlds_max, end_s))
         index = search.place()
         if token.kind == "waits" and index >= 0 and _is_asked_in_vain(course, index):
             index = len(course.steps) - 1
@@ -208,17 +208,17 @@ def turning_point(
         # State lost in a crash becomes visible only later, in the node's subsequent messages.
         cuts = (before for before in course.pasts[index] - {index} if is_power_cut(course.steps[before]))
         cut = max(cuts, default=-1)
-        text = deed(rules, world, step)
+        text = describe_step(rules, world, step)
         if cut >= 0:
-            text += f" ({forgotten_before(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
+            text += f" ({describe_earlier_crash(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
         needed = next((number for sender, number in course.sources.values() if sender == index), None)
         line, source = line_of(rules, world, step, needed)
-        undone = undone_before(course, index)
+        undone = find_stale_overwrite(course, index)
         if undone is not None:
             old_world, old = course.worlds[undone.place], course.steps[undone.place]
-            text += f" (in step {undone.place + 1}, {undoing(rules, old, undone.newer)})"
+            text += f" (in step {undone.place + 1}, {describe_stale_overwrite(rules, old, undone.newer)})"
             line, source = line_of(rules, old_world, old, None, saves=True)
-        low = 1.0 if search.complete else share_interval([1.0], DRAWN)[1]
+        low = 1.0 if search.complete else proportion_interval([1.0], DRAWN)[1]
         message = ""
         if step.kind in ("message", "double"):
             message = text_of(unpack(rules.nodes.messages[step.what].data))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from gostore.explore.course import Course
+from gostore.explore.course import FailureTrace
 from gostore.explore.deeds import is_power_cut
 
 
-class Undone(NamedTuple):
+class StaleOverwrite(NamedTuple):
     """A stale overwrite: a step in which an old message replaced newer state.
 
     ``place`` is the index of that step. ``newer`` holds the messages with which the node would have replied just before
@@ -19,7 +19,7 @@ class Undone(NamedTuple):
     newer: tuple[int, ...]
 
 
-def undone_before(course: Course, place: int) -> Undone | None:
+def find_stale_overwrite(course: FailureTrace, place: int) -> StaleOverwrite | None:
     """Search the causal past of the step ``place`` for an old message that made a node give a stale reply.
 
     To test a reply, the same query is delivered to the node in each of its earlier states. The reply is stale if it
@@ -46,11 +46,11 @@ def undone_before(course: Course, place: int) -> Undone | None:
         if newer and reply in answers[: newer[-1]]:
             learned = max(number for number, answer in enumerate(answers[: newer[-1]]) if answer == reply)
             if _is_old(course, node_steps[newer[-1]], node_steps[learned]):
-                return Undone(node_steps[newer[-1]], answers[newer[-1]])
+                return StaleOverwrite(node_steps[newer[-1]], answers[newer[-1]])
     return None
 
 
-def _is_old(course: Course, index: int, learned: int) -> bool:
+def _is_old(course: FailureTrace, index: int, learned: int) -> bool:
     """Return whether a step delivers a message that was sent without causal knowledge of the step ``learned``.
 
     A message that causally follows that step, such as the release of a lock, reverts the state legitimately.

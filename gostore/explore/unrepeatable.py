@@ -25,7 +25,7 @@ LIMIT_S: Final = 60.0
 _CODE: Final = "import sys; from gostore.explore.unrepeatable import main; main(sys.argv[1])"
 
 
-def why_unlike(recording: Recording, programs: Mapping[str, Runnable], facts: Mapping[str, Any]) -> str:
+def explain_divergence(recording: Recording, programs: Mapping[str, Runnable], facts: Mapping[str, Any]) -> str:
     """Return the likely reason why a replay diverged, or "" if a class has changed, which explains it already.
 
     ``facts`` describes the process in which the nodes ran.
@@ -64,10 +64,10 @@ def main(path: str) -> None:
 
     Running that source is safe, because it is the same as that of the program that started this process.
     """
-    from gostore.explore.repeated import repeat
+    from gostore.explore.repeated import replay_recording
     from gostore.protocol import prepare
 
     recording = Recording.load(path)
     classes = {node: prepare(PolicySource(*source)) for node, source in recording.sources.items()}
-    again = repeat(recording, next(iter(classes.values())), others=classes)
+    again = replay_recording(recording, next(iter(classes.values())), others=classes)
     sys.exit(0 if again.parted is None else 1)

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.explore.clients import Clients
 from gostore.explore.judges import Rejection
-from gostore.explore.nodes import Event, Message, Nodes, Outcome
+from gostore.explore.nodes import Event, Message, NodeTransitions, Outcome
 from gostore.protocol.node import Failed, Send
 from gostore.protocol.values import unpack
 from gostore.usercode.failures import failure_facts, line_below
@@ -58,7 +58,7 @@ class Budget(NamedTuple):
     doubles: int = 0
 
 
-class World(NamedTuple):
+class GlobalState(NamedTuple):
     """A global state of the model: all nodes, the clients, the messages in flight, and the remaining budget.
 
     ``nodes`` and ``clients`` are state numbers. ``under_way`` is a bit set of message numbers or, in a ``fifo``
@@ -71,7 +71,7 @@ class World(NamedTuple):
     left: Budget
 
 
-class Broken(Exception):
+class ViolationFound(Exception):
     """Raised when a step causes a violation. ``kind`` is ``check``, or ``failed`` for an exception in the class."""
 
     def __init__(self, what: str, kind: str) -> None:
@@ -84,7 +84,7 @@ class Rules:
 
     def __init__(
         self,
-        nodes: Nodes,
+        nodes: NodeTransitions,
         clients: Clients,
         network: str,
         budget: Budget,
@@ -103,20 +103,20 @@ class Rules:
         """Return rules with another network model and budget, sharing the memoized transitions of these nodes."""
         return Rules(self.nodes, self.clients, network, budget, self._peek, self._start)
 
-    def first(self) -> World:
+    def first(self) -> GlobalState:
         """Return the initial global state: all nodes freshly started, or the state of the ``start`` simulation.
 
-        Raises :class:`Broken`.
+        Raises :class:`ViolationFound`.
         """
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network == "fifo" else 0
-        world = World((-1,) * self.count, self.clients.first, queues, self.budget)
+        world = GlobalState((-1,) * self.count, self.clients.first, queues, self.budget)
         if self._start is not None:
             return self._moment(world, self._start)
         for node in range(self.count):
             world = self._apply(world, node, self.nodes.start(node))
         return world
 
-    def _moment(self, world: World, cluster: SimProtocolCluster) -> World:
+    def _moment(self, world: GlobalState, cluster: SimProtocolCluster) -> GlobalState:
         """Return the global state that corresponds to the current state of a simulated cluster."""
         names, drivers = self.nodes.names, cluster.drivers()
         states = [
@@ -133,7 +133,7 @@ class Rules:
         ]
         return world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
 
-    def sent_before(self, first: World | None) -> list[list[int]]:
+    def sent_before(self, first: GlobalState | None) -> list[list[int]]:
         """Return the messages that each node has sent in the initial state; with ``start``, those in flight."""
         if self._start is None or first is None:
             return [list(self.nodes.start(node).sent) for node in range(self.count)]
@@ -143,7 +143,7 @@ class Rules:
             sent[self.nodes.messages[number].sender].append(number)
         return sent
 
-    def steps(self, world: World) -> Iterator[Step]:
+    def steps(self, world: GlobalState) -> Iterator[Step]:
         """Yield every step that is enabled in ``world``."""
         left = world.left
         for node, number in enumerate(world.nodes):
@@ -165,13 +165,13 @@ class Rules:
             if self.nodes.states[world.nodes[node]].app >= 0:
                 yield from self._with_cuts(world, Step("request", node, client))
 
-    def _with_cuts(self, world: World, step: Step) -> Iterator[Step]:
+    def _with_cuts(self, world: GlobalState, step: Step) -> Iterator[Step]:
         yield step
         if world.left.crashes:
             for cut in range(1, len(self.outcome(world, step).cuts) + 1):
                 yield step._replace(cut=cut)
 
-    def _arriving(self, world: World, node: int) -> Iterator[int]:
+    def _arriving(self, world: GlobalState, node: int) -> Iterator[int]:
         if self.network == "fifo":
             for queue in world.under_way[node :: self.count]:
                 if queue:
@@ -182,14 +182,14 @@ class Rules:
             if message.to == node and not message.copy:
                 yield number
 
-    def outcome(self, world: World, step: Step) -> Outcome:
+    def outcome(self, world: GlobalState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node: the next state, messages, replies and printed text."""
         state = world.nodes[step.node]
         if step.kind in ("crash", "lose"):
             return Outcome(self.nodes.crash(state) if step.kind == "crash" else state, ())
         return self.nodes.after(state, self.event(world, step))
 
-    def event(self, world: World, step: Step) -> Event:
+    def event(self, world: GlobalState, step: Step) -> Event:
         """Return the event that ``step`` passes to its node."""
         match step.kind:
             case "message" | "double":
@@ -200,8 +200,10 @@ class Rules:
                 return Event("start")
         return Event(step.kind, step.what)
 
-    def after(self, world: World, step: Step) -> World:
-        """Return the global state that follows ``step``. Raises :class:`Broken` if the step causes a violation."""
+    def after(self, world: GlobalState, step: Step) -> GlobalState:
+        """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
+        violation.
+        """
         outcome = self.outcome(world, step)
         left, under_way, clients = world.left, world.under_way, world.clients
         running = self.nodes.states[world.nodes[step.node]].app >= 0
@@ -217,7 +219,7 @@ class Rules:
             case "crash" | "restart" if running:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
-        world = World(world.nodes, clients, under_way, left)
+        world = GlobalState(world.nodes, clients, under_way, left)
         if not step.cut:
             return self._apply(world, step.node, outcome)
         world = self._apply(world, step.node, outcome.cuts[step.cut - 1])
@@ -237,18 +239,18 @@ class Rules:
         channel = sender * self.count + to
         return (*under_way[:channel], under_way[channel][1:], *under_way[channel + 1 :])
 
-    def _apply(self, world: World, node: int, outcome: Outcome) -> World:
+    def _apply(self, world: GlobalState, node: int, outcome: Outcome) -> GlobalState:
         if outcome.failed is not None:
-            raise Broken(self._explain(node, outcome.failed), "failed")
+            raise ViolationFound(self._explain(node, outcome.failed), "failed")
         clients = world.clients
         if outcome.told.replies or outcome.told.delivered:
             successor = self.clients.told(clients, node, outcome.told)
             if isinstance(successor, Rejection):
-                raise Broken(successor, "check")
+                raise ViolationFound(successor, "check")
             clients = successor
         under_way = self._with(world.under_way, outcome.sent)
         nodes = (*world.nodes[:node], outcome.state, *world.nodes[node + 1 :])
-        return World(nodes, clients, under_way, world.left)
+        return GlobalState(nodes, clients, under_way, world.left)
 
     def _with(self, under_way: Any, sent: tuple[int, ...]) -> Any:
         if self.network == "fifo":
@@ -273,7 +275,7 @@ class Rules:
         below = line_below(location, facts["text"])
         return f"{self.nodes.names[node]} failed in {failed.callback}: {facts['error']}{below}"
 
-    def is_at_rest(self, world: World) -> bool:
+    def is_at_rest(self, world: GlobalState) -> bool:
         """Return whether ``world`` is quiescent, ignoring messages in flight, and was reached without a crash.
 
         Quiescent means that all nodes are up, no timer is set, and no client can send a request.
@@ -282,14 +284,14 @@ class Rules:
         waits = any(state.timers or state.app < 0 for state in states)
         return not waits and world.left.crashes == self.budget.crashes and not self.clients.can_ask(world.clients)
 
-    def is_stuck(self, world: World) -> bool:
+    def is_stuck(self, world: GlobalState) -> bool:
         """Return whether ``world`` is a deadlock: a client waits for a reply that no remaining step can produce."""
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
         return all(self.after(world, step) == world or self._changes_nothing(world, step) for step in self.steps(world)
                    if step.kind == "message")  # fmt: skip
 
-    def _changes_nothing(self, world: World, step: Step) -> bool:
+    def _changes_nothing(self, world: GlobalState, step: Step) -> bool:
         outcome = self.outcome(world, step)
         return outcome.state == world.nodes[step.node] and not outcome.sent and not any(outcome.told)
 
@@ -312,7 +314,7 @@ class Rules:
         replies = self.nodes.after(state, Event("request", PEEK)).told.replies
         return unpack(replies[0][2]) if replies and replies[0][1] else None
 
-    def attributes(self, world: World) -> dict[str, dict[str, str]]:
+    def attributes(self, world: GlobalState) -> dict[str, dict[str, str]]:
         """Return the attributes of each running node as shortened strings, by node name."""
         return {
             name: dict(self.nodes.attributes(number))

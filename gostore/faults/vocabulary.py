@@ -21,7 +21,7 @@ from functools import reduce
 from typing import Any, Final, Protocol
 
 from gostore.core.errors import BadRequest, NotSupported
-from gostore.core.link_fault import NO_FAULT, LinkFault, both, check_probability, check_seconds
+from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds, combine_faults
 from gostore.core.twins import Runner, SyncTwins, sync_twin
 
 FAULTS_MAX: Final = 1_000
@@ -51,14 +51,14 @@ Link = tuple[str, str]
 """A directed network link, as the node names (source, target)."""
 
 
-class Named(Protocol):
+class HasName(Protocol):
     """The interface of any object with a ``name``, such as a node handle."""
 
     @property
     def name(self) -> str: ...
 
 
-NodeLike = str | Named
+NodeLike = str | HasName
 """A node, given by its name or its handle."""
 
 NodesLike = Iterable[NodeLike] | NodeLike | None
@@ -376,7 +376,7 @@ class Faults(SyncTwins, ABC):
         combined = {}
         for link in sorted(links):
             effects = [fault.links[link] for fault in self._active if link in fault.links]
-            combined[link] = reduce(both, effects) if effects else NO_FAULT
+            combined[link] = reduce(combine_faults, effects) if effects else NO_FAULT
         return combined
 
     async def _change(self, before: Mapping[Link, LinkFault]) -> None:

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from gostore.core.errors import Timeout
 from gostore.faults.generators import Allowed, StepwiseFaults
-from gostore.lab.remote import RemoteProgram, Student
+from gostore.lab.remote import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Core
 from gostore.sim.links import Link
 from gostore.usercode.clocks import Clock
@@ -59,7 +59,7 @@ class Adversary(StepwiseFaults):
 class OtherClocks(RemoteProgram):
     """Runs a submission on nodes whose clocks are skewed by up to a minute from their first start."""
 
-    def __init__(self, student: Student, rng: Random) -> None:
+    def __init__(self, student: SandboxProcess, rng: Random) -> None:
         super().__init__(student)
         self._rng = rng
         self._ahead_s: dict[str, float] = {}

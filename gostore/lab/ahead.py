@@ -20,7 +20,7 @@ from gostore.core.slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.results import quiet
 from gostore.lab.subject import ProtocolSubject
-from gostore.system.pool import Lost, Pool
+from gostore.system.pool import LostJob, Pool
 from gostore.system.processes import free_processors
 
 START_AFTER_S: Final = 0.3
@@ -42,7 +42,7 @@ _Job = tuple[int, tuple[str, ...]]
 """A unit of work for a worker: a seed, and the names of the checks that may share a simulation with that seed."""
 
 
-class _Passed(NamedTuple):
+class _PassedCheck(NamedTuple):
     """A worker's report of a passed check.
 
     ``value`` is the check's metric, and ``spent_s`` the CPU time of the sandbox process. ``scenario`` is true if the
@@ -54,7 +54,7 @@ class _Passed(NamedTuple):
     scenario: bool
 
 
-class Ahead:
+class ParallelChecks:
     """Runs the last checks of a submission in worker processes while the grader runs the first ones.
 
     Use it as a context manager; leaving it terminates the workers. ``jobs`` is the total number of processes, including
@@ -65,8 +65,8 @@ class Ahead:
         self._run, self._checks, self._subject, self._seeds, self._jobs = run, checks, subject, seeds, jobs
         self._start_s: float | None = time.monotonic() + START_AFTER_S
         self._started = contextlib.ExitStack()
-        self._pool: Pool[_Job, dict[str, _Passed]] | None = None
-        self._passed: dict[tuple[int, str], _Passed] = {}
+        self._pool: Pool[_Job, dict[str, _PassedCheck]] | None = None
+        self._passed: dict[tuple[int, str], _PassedCheck] = {}
         self._skipped: tuple[Check, int] | None = None
         """The last skipped check that has a scenario, with its seed."""
 
@@ -92,11 +92,11 @@ class Ahead:
             subject.scenario, self._skipped = None, (check, seed)
         return None, passed.value
 
-    def _known(self, check: Check, seed: int) -> _Passed | None:
+    def _known(self, check: Check, seed: int) -> _PassedCheck | None:
         if self._pool is not None:
             try:
                 for (number, _), results in self._pool.finished():
-                    if not isinstance(results, Lost):
+                    if not isinstance(results, LostJob):
                         self._passed |= {(number, name): passed for name, passed in results.items()}
             except Exception:  # if a worker fails for any reason, the grader does all the work
                 self._pool = None
@@ -122,19 +122,19 @@ class Ahead:
         self._pool = self._started.enter_context(Pool(prepare, jobs[::-1], others))
 
 
-class _Simulated(ProtocolSubject):
+class _WorkerSubject(ProtocolSubject):
     """The subject in a worker process. It refuses to start real nodes, because a worker may be killed at any time."""
 
     def program_of_processes(self) -> NoReturn:
         raise NotSupported("only the grader starts real nodes")
 
 
-def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job], dict[str, _Passed]]:
+def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job], dict[str, _PassedCheck]]:
     """Initialize a worker process, and return the function that runs one job and reports the checks that passed."""
     checks: dict[str, Check] = {check.name: check for check in pickle.loads(pickled)}  # noqa: S301 - from our parent
-    subject = _Simulated(source)
+    subject = _WorkerSubject(source)
 
-    def passed_of(job: _Job) -> dict[str, _Passed]:
+    def passed_of(job: _Job) -> dict[str, _PassedCheck]:
         seed, names = job
         passed = {}
         for name in filter(checks.__contains__, names):
@@ -143,7 +143,7 @@ def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job],
                 wrong, value = run(checks[name], subject, seed)
             subject.begin()  # updates the CPU time
             if wrong is None:
-                passed[name] = _Passed(value, subject.spent_s - before_s, subject.scenario is not None)
+                passed[name] = _PassedCheck(value, subject.spent_s - before_s, subject.scenario is not None)
             else:
                 del checks[name]  # the grader stops at this seed, or at an earlier one
         return passed

@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from difflib import SequenceMatcher
 from typing import Any, Final
 
-from gostore.check.answer import Lines
+from gostore.check.answer import MultilineText
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.slots import PolicySource
 from gostore.faults import WORDS
@@ -30,7 +30,7 @@ from gostore.lab.labs import SCHEDULES, Lab, load_module
 from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.subject import ClassSubject, ProtocolSubject, Subject
-from gostore.lab.submissions import Submission, needed
+from gostore.lab.submissions import Submission, extract_class_source
 from gostore.usercode.written import Cell, source_in_text
 
 FILE: Final = "break_it"
@@ -81,9 +81,9 @@ class Game:
     """The request with which every node is polled during a run, if the property concerns its replies; otherwise empty.
     """
 
-    def rules(self) -> Lines:
+    def rules(self) -> MultilineText:
         """Return the instructions for the student."""
-        return Lines(
+        return MultilineText(
             f"{len(self.planted)} classes for lab {self.lab.number}, each with one mistake. What they promise:\n"
             f"  {self.promise}\n"
             f'Read one:     gs.lab("{self.lab.number}").break_it(1)\n'
@@ -94,7 +94,7 @@ class Game:
             f'  All faults end {POLL_S:g} s after the last step. To make one last, add a step: (3.0, "heal")'
         )
 
-    def excerpt(self, number: int) -> Lines:
+    def excerpt(self, number: int) -> MultilineText:
         """Return the part of buggy class ``number`` that the student may read. Every class shows the same regions.
 
         Raises ``NotFound`` if there is no such class.
@@ -102,9 +102,9 @@ class Game:
         wrong, right = self.source(number), self._text(self.lab.reference.read_text(encoding="utf-8"))
         others = [self.source(other) for other in range(1, len(self.planted) + 1)]
         shown = {line for other in others for line in _around_changes(right, other)}
-        return Lines(_abridged(right.splitlines(), wrong.splitlines(), shown))
+        return MultilineText(_abridged(right.splitlines(), wrong.splitlines(), shown))
 
-    def source(self, number: int) -> Lines:
+    def source(self, number: int) -> MultilineText:
         """Return the full source of buggy class ``number``, counted from 1. Raises ``NotFound`` if there is none."""
         if not 1 <= number <= len(self.planted):
             raise NotFound(f"there is no node {number}; lab {self.lab.name} has nodes 1 to {len(self.planted)}")
@@ -112,11 +112,11 @@ class Game:
         return self._text(mistake.applied_to(self.lab.reference.read_text(encoding="utf-8")))
 
     @staticmethod
-    def _text(text: str) -> Lines:
+    def _text(text: str) -> MultilineText:
         first = ast.parse(text).body[0]
         # drop the docstring, which calls it a solution
         about = first.end_lineno or 0 if isinstance(first, ast.Expr) else 0
-        return Lines("\n".join(text.splitlines()[about:]).strip("\n") + "\n")
+        return MultilineText("\n".join(text.splitlines()[about:]).strip("\n") + "\n")
 
     def run(self, number: int, schedule: Schedule) -> Finding:
         """Run a schedule against buggy class ``number`` and, if that class fails, against all solutions.
@@ -138,7 +138,7 @@ class Game:
         return Finding(True, f"exposed. {when}{wrong.text}", cluster, wrong.time_s, wrong.about)
 
     def _play(self, source: str | Submission, steps: Sequence[PlannedStep]) -> tuple[Wrong | None, Any]:
-        subject = ProtocolSubject(needed(source, self.lab.class_name))
+        subject = ProtocolSubject(extract_class_source(source, self.lab.class_name))
         subject.shown = True
         try:
             with quiet(), subject.simulate(self.nodes, SEED) as cluster:
@@ -247,7 +247,7 @@ class ScheduleSubject(Subject):
         getter = Cell(self._cells[-1].number, f"class Written:\n    def value(self):\n        return {name}")
         try:
             source_in_text(self._cells, name)  # raises if its cell has a syntax error
-            subject = ClassSubject(needed([*self._cells, getter], "Written"))
+            subject = ClassSubject(extract_class_source([*self._cells, getter], "Written"))
             try:
                 return subject().value()
             finally:
@@ -256,7 +256,7 @@ class ScheduleSubject(Subject):
             raise BadRequest(f"{name}: {error.message.replace(f'class {name}', name)}") from None
 
 
-def unsound(lab: Lab) -> list[str]:
+def find_unexposed_bugs(lab: Lab) -> list[str]:
     """Return a message for each injected bug that the lab's own schedule fails to expose."""
     game = game_of(lab)
     findings = [game.run(number, schedule) for number, (_, schedule) in enumerate(game.planted, 1)]

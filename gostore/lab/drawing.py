@@ -18,9 +18,9 @@ import traitlets
 from gostore.check import History, Outcome, check
 from gostore.check.requests import as_model
 from gostore.core.errors import BadRequest
-from gostore.viz.assets import small
+from gostore.viz.assets import build_widget_module
 from gostore.viz.palette import DROP, INK, LINE, MUTED, OKABE_ITO, PAPER
-from gostore.viz.placed import Placed
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.saving import save
 from gostore.viz.still import live_image
 
@@ -42,10 +42,10 @@ class Bar(NamedTuple):
     end: float | None
 
 
-class Bars(Placed):
+class Bars(FallbackWidget):
     """The widget that :func:`bars` returns. ``history`` is the history as drawn now, and ``answer`` is its verdict."""
 
-    _esm = small(Path(__file__).with_name("drawing.js"))
+    _esm = build_widget_module(Path(__file__).with_name("drawing.js"))
     _css = "gostore-view .gs-bars svg, .gs-bars svg { max-width: 100%; touch-action: none; user-select: none; }"
     drawn: Any = traitlets.List().tag(sync=True)
     svg = traitlets.Unicode().tag(sync=True)

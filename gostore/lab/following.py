@@ -12,28 +12,28 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
-from gostore.lab.graded import GradedHere, Table
+from gostore.lab.graded import NotebookGrade, Table
 from gostore.usercode.live import policy_source
 from gostore.viz import still
-from gostore.viz.diagram import Diagram
+from gostore.viz.diagram import SpaceTimeWidget
 
 if TYPE_CHECKING:
     from gostore.lab.notebook import OpenLab
 
 
-class Following:
+class GradeWatcher:
     """Regrades a notebook's class whenever it changes, and displays the result. ``marks`` is the latest grade.
 
     It stops when :meth:`close` is called or the same lab is watched again.
     """
 
-    _open: ClassVar[dict[str, Following]] = {}
+    _open: ClassVar[dict[str, GradeWatcher]] = {}
     """Maps a lab's name to its active watcher. One is enough, as rerunning the cell discards the previous output."""
 
     def __init__(self, lab: OpenLab, cls: type) -> None:
         from IPython.core.interactiveshell import InteractiveShell
 
-        self.marks: GradedHere | None = None
+        self.marks: NotebookGrade | None = None
         self._lab, self._name = lab, cls.__name__
         self._place = secrets.token_hex(8)
         self._source: PolicySource | None = None
@@ -71,7 +71,7 @@ class Following:
                 self._table.close()
             self._table = Table(marks)
             failed = next(filter(marks.way_to, marks.checks), None)
-            diagram = Diagram(marks.show(failed)).still() if failed is not None else ""
+            diagram = SpaceTimeWidget(marks.show(failed)).still() if failed is not None else ""
             note = f"For speed, each check ran with one seed; grade() uses {self._lab.lab.seeds}."
             self._bundle = {
                 "text/plain": f"{marks!r}\n{note}",

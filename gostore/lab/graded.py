@@ -12,10 +12,10 @@ import traitlets
 
 from gostore.lab.grader import GIVEN
 from gostore.lab.results import NOT_RUN, CheckResult, Grade
-from gostore.viz.assets import small
-from gostore.viz.diagram import Diagram
-from gostore.viz.placed import Placed
-from gostore.viz.still import live, mounts
+from gostore.viz.assets import build_widget_module
+from gostore.viz.diagram import SpaceTimeWidget
+from gostore.viz.placed import FallbackWidget
+from gostore.viz.still import live, supports_placeholders
 
 SAME: Final = "the same as above"
 FAILED: Final = " failed in "
@@ -25,7 +25,7 @@ Show = Callable[[CheckResult], Any]
 
 
 @dataclass(frozen=True, slots=True, repr=False, kw_only=True)
-class GradedHere(Grade):
+class NotebookGrade(Grade):
     """A grade that displays itself as a table in a notebook.
 
     ``show`` draws the run of a failed check, and ``play`` opens that run as a game. ``call`` returns the source of the
@@ -76,10 +76,10 @@ class GradedHere(Grade):
         Table(self)._ipython_display_()
 
 
-class Table(Placed):
-    """The widget that displays a :class:`GradedHere`. Its buttons request a diagram or a game from the kernel."""
+class Table(FallbackWidget):
+    """The widget that displays a :class:`NotebookGrade`. Its buttons request a diagram or a game from the kernel."""
 
-    _esm = small(Path(__file__).with_name("graded.js"))
+    _esm = build_widget_module(Path(__file__).with_name("graded.js"))
     _css = Path(__file__).with_name("graded.css").read_text(encoding="utf-8")
     head = traitlets.Unicode().tag(sync=True)
     rows: Any = traitlets.List().tag(sync=True)
@@ -89,7 +89,7 @@ class Table(Placed):
     plays = traitlets.Bool().tag(sync=True)
     """Whether the front end can open a game inside the table."""
 
-    def __init__(self, grade: GradedHere) -> None:
+    def __init__(self, grade: NotebookGrade) -> None:
         self._grade = grade
         self._games: list[Any] = []
         """The games opened so far. These references keep their widgets alive."""
@@ -103,7 +103,7 @@ class Table(Placed):
                 }
                 for check, feedback in zip(grade.checks, grade.rows(), strict=True)
             ],
-            plays=mounts(),
+            plays=supports_placeholders(),
             notes=[*grade.remarks, *([grade.more] if grade.is_full and grade.more else [])],
         )  # fmt: skip
         self.on_msg(self._on_message)
@@ -115,7 +115,11 @@ class Table(Placed):
         if check is None:
             return
         try:
-            html = Diagram(self._grade.show(check)).still() if what == "see" else self._game(self._grade.play(check))
+            html = (
+                SpaceTimeWidget(self._grade.show(check)).still()
+                if what == "see"
+                else self._game(self._grade.play(check))
+            )
         except Exception as error:  # the student's class may raise anything
             html = f"<pre>{escape(str(error))}</pre>"
         number = self.shown.get("number", 0) + 1  # so that an identical reply still counts as a change

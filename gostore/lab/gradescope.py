@@ -20,7 +20,7 @@ from typing import Any, Final
 import gostore
 from gostore.core.errors import BadRequest, NotFound
 from gostore.install import how_to_install
-from gostore.lab.grader import nothing
+from gostore.lab.grader import zero_grade
 from gostore.lab.inbox import submissions_in
 from gostore.lab.labs import Lab, load_lab
 from gostore.lab.reports import Row, grade_files, write_gradescope
@@ -100,7 +100,7 @@ def run(root: Path) -> None:
     results, source = root / "results" / "results.json", root / "source"
     about = json.loads((source / "autograder.json").read_text(encoding="utf-8"))
     lab = load_lab(source / "labs", about["lab"])
-    write_gradescope(Row("", nothing(lab, 1, "the grader was stopped before it was done: submit again")), results)
+    write_gradescope(Row("", zero_grade(lab, 1, "the grader was stopped before it was done: submit again")), results)
     began_s = time.monotonic()
     own = [seed_of(about["secret"].encode("latin-1"), _student(root), lab.name)] if "secret" in about else None
     try:
@@ -108,7 +108,7 @@ def run(root: Path) -> None:
         rows = grade_files(lab, files, seed=1, seeds=None, jobs=1, done=lambda row: None, own=own and own * len(files))
         best = max(rows, key=lambda row: row.grade.points)
     except NotFound:
-        best = Row("", nothing(lab, 1, "there is no notebook (.ipynb) and no Python file (.py)"))
+        best = Row("", zero_grade(lab, 1, "there is no notebook (.ipynb) and no Python file (.py)"))
     write_gradescope(best, results, time.monotonic() - began_s)
 
 

@@ -30,7 +30,7 @@ def handout(lab: Lab, target: Path) -> list[str]:
     return names
 
 
-def wrong_start(lab: Lab) -> list[str]:
+def check_starter_notebook(lab: Lab) -> list[str]:
     """Return the problems with a lab's starter notebook: it lacks the class, or its class already earns points."""
     file = lab.folder / f"{lab.name}.ipynb"
     if not file.is_file():

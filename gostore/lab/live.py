@@ -12,14 +12,14 @@ import time
 from typing import Any, Final
 
 from gostore.core.slots import PolicySource
-from gostore.lab.remote import RemoteProgram, Student
+from gostore.lab.remote import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
 from gostore.protocol.values import pack, unpack
 
 TEMPLATE: Final = """
-from gostore.lab.live import Beside
+from gostore.lab.live import SubmissionProxy
 
-class {name}(Beside):
+class {name}(SubmissionProxy):
     submission = {submission!r}
 """
 
@@ -30,7 +30,7 @@ def source_for_nodes(source: PolicySource) -> PolicySource:
     return PolicySource(source.name, TEMPLATE.format(name=source.name, submission=submission))
 
 
-class Beside:
+class SubmissionProxy:
     """A protocol that forwards a real node's callbacks to the student's class in a sandbox process.
 
     An exception in the student's class also stops the real node.
@@ -41,7 +41,7 @@ class Beside:
     def __init__(self, me: Me) -> None:
         self._me = me
         source, begun_s = PolicySource.from_wire(json.loads(self.submission)), time.time() - me.now()
-        student = Student(source, protocol=True, begun_s=begun_s)
+        student = SandboxProcess(source, protocol=True, begun_s=begun_s)
         self._requests: dict[int, Request] = {}
         saved = None if me.saved is None else pack(me.saved)
         self._core = RemoteProgram(student).core(

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.labs import SCHEDULES, Lab, load_module
-from gostore.lab.submissions import Submission, needed, read_submission
+from gostore.lab.submissions import Submission, extract_class_source, read_submission
 
 SOLUTIONS: Final = ("reference", "second", "third")
 """The names of a lab's solution files, each with a different design. The third is optional."""
@@ -75,7 +75,7 @@ def equal_solution(lab: Lab, submission: Submission) -> str:
 def _code(submission: Submission, class_name: str) -> str:
     """Return an AST dump of the class and its dependencies without docstrings, or an empty string if that fails."""
     try:
-        tree = ast.parse(needed(submission, class_name).source)
+        tree = ast.parse(extract_class_source(submission, class_name).source)
     except (GoStoreError, SyntaxError):
         return ""
     for node in ast.walk(tree):

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest
-from gostore.lab.reports import Row, feedback, replace_table, words
+from gostore.lab.reports import Row, feedback, glossary_pointer, replace_table
 from gostore.lab.students import in_file_names, moodle_folder
 from gostore.lab.submissions import decoded
 
@@ -71,7 +71,7 @@ class MoodleSheet:
 
 
 @dataclass(frozen=True, slots=True)
-class Filled:
+class MoodleFillResult:
     """The outcome of filling in a Moodle worksheet.
 
     ``people`` is the number of people who got a grade. ``lost`` has a message for each case in which grades did not
@@ -151,7 +151,7 @@ def _same(column: str, name: str) -> bool:
     return " ".join(unicodedata.normalize("NFKC", column).split()).lower() == name.lower()
 
 
-def fill_moodle(rows: Sequence[Row], sheet: MoodleSheet) -> Filled:
+def fill_moodle(rows: Sequence[Row], sheet: MoodleSheet) -> MoodleFillResult:
     """Write points and feedback into the worksheet. If a person or group submitted several files, the best counts.
 
     Changes that a teacher or a concurrent grading run has made to the file since it was read are preserved.
@@ -181,7 +181,7 @@ def _latest(sheet: MoodleSheet) -> tuple[MoodleSheet, list[str]]:
         return replace(sheet, file=other), [f"{error}. The grades are in {other}"]
 
 
-def _fill(rows: Sequence[Row], sheet: MoodleSheet, lost: list[str]) -> Filled:
+def _fill(rows: Sequence[Row], sheet: MoodleSheet, lost: list[str]) -> MoodleFillResult:
     best: dict[int, Row] = {}
     known = _Owners(sheet, rows)
     for row in rows:
@@ -210,7 +210,7 @@ def _fill(rows: Sequence[Row], sheet: MoodleSheet, lost: list[str]) -> Filled:
     writer.writeheader()
     writer.writerows(sheet.people)
     replace_table(sheet.file, out.getvalue())
-    return Filled(len(best), tuple(lost), tuple(_upload_instructions(zero, graded)))
+    return MoodleFillResult(len(best), tuple(lost), tuple(_upload_instructions(zero, graded)))
 
 
 def _upload_instructions(zero: Sequence[str], graded: Sequence[str]) -> Iterator[str]:
@@ -239,7 +239,7 @@ def _comment(row: Row) -> str:
     for check in checks:  # group equal feedback: one error in the class fails them all
         names.setdefault(feedback(check), []).append(check.name.replace("_", " "))
     lines = [f"{', '.join(failed)}: {text}" for text, failed in names.items()]
-    return "\n".join([*lines, words(checks)]).strip()
+    return "\n".join([*lines, glossary_pointer(checks)]).strip()
 
 
 def _name(sheet: MoodleSheet, person: Person) -> str:

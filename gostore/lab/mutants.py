@@ -22,7 +22,7 @@ from gostore.lab.labs import Lab
 from gostore.lab.mistakes import solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.subject import subject_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 FILE: Final = "mutants.json"
 
@@ -397,7 +397,9 @@ def caught_by(lab: Lab, mutant: Mutant, order: list[Check]) -> str:
     seed before any check runs with the next.
     """
     try:
-        subject = subject_of(needed(mutant.source, lab.class_name), protocol=lab.kind == "protocol", trusted=True)
+        subject = subject_of(
+            extract_class_source(mutant.source, lab.class_name), protocol=lab.kind == "protocol", trusted=True
+        )
     except GoStoreError:
         return NOT_RUN
     with quiet():

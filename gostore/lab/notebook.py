@@ -8,7 +8,7 @@ from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from gostore.core.errors import BadRequest, Explained, NotFound
+from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
 from gostore.core.slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.grader import failure, grade, run_check
@@ -20,8 +20,8 @@ from gostore.system.watched import StatusLine, is_notebook
 from gostore.usercode.shipped import read
 
 if TYPE_CHECKING:
-    from gostore.lab.following import Following
-    from gostore.lab.graded import GradedHere
+    from gostore.lab.following import GradeWatcher
+    from gostore.lab.graded import NotebookGrade
 
 
 def _tell(line: StatusLine, failed: CheckResult) -> None:
@@ -30,7 +30,7 @@ def _tell(line: StatusLine, failed: CheckResult) -> None:
         line.show(f"{escape(failed.name.replace('_', ' '))}: {escape(failed.told[0])}<br>The other checks go on.")
 
 
-class CheckFailed(Explained, AssertionError):
+class CheckFailed(ErrorWithGlossary, AssertionError):
     """A check failed. The message gives the failure, the hint, and the call that shows the run."""
 
 
@@ -77,9 +77,9 @@ class OpenLab:
         run.__name__ = name
         return run
 
-    def grade(self, cls: type | str, seed: int = 1, seeds: int | None = None) -> GradedHere:
+    def grade(self, cls: type | str, seed: int = 1, seeds: int | None = None) -> NotebookGrade:
         """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures."""
-        from gostore.lab.graded import GradedHere
+        from gostore.lab.graded import NotebookGrade
 
         has_game = (self.lab.folder / "break_it.py").is_file()
         source = self._source(cls)
@@ -93,7 +93,7 @@ class OpenLab:
             remarks.append(f"{modules} will be missing: {ALONE}")
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
-        return GradedHere(
+        return NotebookGrade(
             lab=result.lab,
             checks=result.checks,
             remarks=tuple(remarks),
@@ -103,11 +103,11 @@ class OpenLab:
             more=f'Now find the mistakes of others: gs.lab("{self.lab.number}").break_it()' if has_game else "",
         )
 
-    def watch(self, cls: type) -> Following:
+    def watch(self, cls: type) -> GradeWatcher:
         """Show the grade and a diagram of the first failure, and update them whenever a cell changes the class."""
-        from gostore.lab.following import Following
+        from gostore.lab.following import GradeWatcher
 
-        return Following(self, cls)
+        return GradeWatcher(self, cls)
 
     def _call(self, cls: str, check: str, seed: int) -> str:
         """Return the source of the call that shows a failed check's run, or an empty string if the lab has no runs."""
@@ -185,10 +185,10 @@ class OpenLab:
         )
 
     def _source(self, cls: type | str) -> PolicySource:
-        from gostore.lab.submissions import needed
+        from gostore.lab.submissions import extract_class_source
         from gostore.usercode.live import policy_source
 
-        return needed(cls, self.lab.class_name) if isinstance(cls, str) else policy_source(cls)
+        return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str) else policy_source(cls)
 
     def _text(self, cls: str, check: Check, wrong: Wrong, seed: int) -> str:
         lines = failure(check, wrong, seed).told

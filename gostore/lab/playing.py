@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.path import Token
-from gostore.explore.run import judges_of
+from gostore.explore.run import normalize_checks
 from gostore.explore.setup import Setup, setup
 from gostore.lab.checks import Draws, Wrong
 from gostore.lab.labs import Lab
 from gostore.play import play
-from gostore.play.player import game_of, open_failure
+from gostore.play.player import make_player, open_failure
 from gostore.viz.steps import Steps
 from gostore.viz.violation import events_of
 
@@ -29,25 +29,25 @@ Search = tuple[int, dict[str, Any]]
 """The arguments of a model-checking run: the number of nodes, and the options."""
 
 
-class _Heard(Exception):
+class _SearchCaptured(Exception):
     """Aborts a check and carries the arguments with which it called ``explore``."""
 
 
-class _Listener:
+class _SearchRecorder:
     """A stub for the student's class that captures the arguments with which a check calls ``explore``."""
 
     def explore(self, nodes: int, **options: Any) -> None:
-        raise _Heard(nodes, options)
+        raise _SearchCaptured(nodes, options)
 
 
-def promise_of(lab: Lab) -> Search | None:
+def find_search_arguments(lab: Lab) -> Search | None:
     """Return the arguments of the lab's model-checking run, which include its property, or None if it has none."""
     for check in lab.checks:
         if "explore" in check.function.__code__.co_names:
             with suppress(Exception):  # this check needs more than `explore`
                 try:
-                    check.function(_Listener(), Draws(1))
-                except _Heard as heard:
+                    check.function(_SearchRecorder(), Draws(1))
+                except _SearchCaptured as heard:
                     nodes, options = heard.args
                     return nodes, options
     return None
@@ -55,11 +55,11 @@ def promise_of(lab: Lab) -> Search | None:
 
 def begin(lab: Lab, source: PolicySource) -> Any:
     """Start a new game with the student's class, using the lab's property if it has one."""
-    search = promise_of(lab)
+    search = find_search_arguments(lab)
     if search is None:
         return play(source)
     search_setup, always = _setup(source, search)
-    return game_of(search_setup, always)
+    return make_player(search_setup, always)
 
 
 def open_run(
@@ -83,7 +83,7 @@ def open_run(
 
 def _setup(source: PolicySource, search: Search) -> tuple[Setup, Any]:
     nodes, options = search
-    check, always = judges_of(options.get("check"), options.get("always"))
+    check, always = normalize_checks(options.get("check"), options.get("always"))
     search_setup = setup(
         source, nodes, ask=options.get("ask"), check=check, others=options.get("others"),
         channels=options.get("channels", "lossy"), peek=options.get("peek"),

@@ -7,20 +7,20 @@ from dataclasses import dataclass
 from typing import Final
 
 from gostore.core.errors import BadRequest
-from gostore.lab.breaking import unsound
+from gostore.lab.breaking import find_unexposed_bugs
 from gostore.lab.grader import SETS, grade
 from gostore.lab.labs import Lab
 from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
 from gostore.lab.results import Grade
 from gostore.lab.submissions import Submission
 
-__all__ = ["Caught", "Mistake", "Proof", "mistakes_of", "prove", "report", "solutions_of"]
+__all__ = ["Mistake", "MistakeResult", "Proof", "mistakes_of", "prove", "report", "solutions_of"]
 
 SEEDS_AT_ONCE: Final = 50
 
 
 @dataclass(frozen=True, slots=True)
-class Caught:
+class MistakeResult:
     """The result of grading one listed bug. ``caught`` is true if the intended check failed with the intended hint."""
 
     name: str
@@ -41,7 +41,7 @@ class Proof:
     lab: str
     seeds: int
     solutions: dict[str, bool]
-    mistakes: tuple[Caught, ...]
+    mistakes: tuple[MistakeResult, ...]
     failures: tuple[str, ...]
 
     @property
@@ -73,7 +73,7 @@ def prove(
         failures += bad
         say(f"{name}: {result.points} of {result.points_max} points")
     if mistakes and (lab.folder / "break_it.py").is_file():
-        failures += unsound(lab)
+        failures += find_unexposed_bugs(lab)
     caught = []
     for mistake in mistakes_of(lab) if mistakes else ():
         caught.append(_try(lab, mistake, solutions["reference"][0].text, seed))
@@ -102,17 +102,19 @@ def _wrong(result: Grade) -> bool:
     return SETS in result.remarks or any(check.message for check in result.checks)
 
 
-def _try(lab: Lab, mistake: Mistake, reference: str, seed: int) -> Caught:
+def _try(lab: Lab, mistake: Mistake, reference: str, seed: int) -> MistakeResult:
     if mistake.check not in (names := [check.name for check in lab.checks]):
         raise BadRequest(f"mistake {mistake.name!r}: the lab has no check {mistake.check!r}; it has {', '.join(names)}")
     source = mistake.applied_to(reference)
     named = grade(lab, source, seed=seed, only=[mistake.check], trusted=True).checks[0]
     if named.message:
-        return Caught(mistake.name, named.hint == mistake.hint, named.name, named.seed, named.message, named.hint)
+        return MistakeResult(
+            mistake.name, named.hint == mistake.hint, named.name, named.seed, named.message, named.hint
+        )
     other = next((check for check in grade(lab, source, seed=seed, trusted=True).checks if check.message), None)
     if other is None:
-        return Caught(mistake.name, False, "", None, "", "")
-    return Caught(mistake.name, False, other.name, other.seed, other.message, other.hint)
+        return MistakeResult(mistake.name, False, "", None, "", "")
+    return MistakeResult(mistake.name, False, other.name, other.seed, other.message, other.hint)
 
 
 def report(proof: Proof) -> Iterator[str]:

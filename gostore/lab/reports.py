@@ -17,12 +17,12 @@ from xml.etree import ElementTree
 
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.glossary import pointer
-from gostore.lab.grader import grade, nothing
+from gostore.lab.grader import grade, zero_grade
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.mistakes import equal_solution
 from gostore.lab.results import CheckResult, Grade
-from gostore.lab.submissions import needed, read_submission
-from gostore.system.pool import Lost, Pool
+from gostore.lab.submissions import extract_class_source, read_submission
+from gostore.system.pool import LostJob, Pool
 from gostore.system.processes import processors
 
 _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
@@ -63,7 +63,7 @@ def grade_file(
         reason = error.message
     except Exception as error:
         reason = f"the grader failed: {type(error).__name__}: {error}"
-    return Row(str(file), nothing(lab, seed, reason), reason)
+    return Row(str(file), zero_grade(lab, seed, reason), reason)
 
 
 def grade_files(
@@ -90,7 +90,7 @@ def grade_files(
 
     def collect(pool: Pool[int, Row]) -> None:
         for number, row in pool:
-            if not isinstance(row, Lost):
+            if not isinstance(row, LostJob):
                 finished[number] = row
                 done(row)
 
@@ -107,7 +107,7 @@ def grade_files(
     for number in range(len(files)):
         if number not in finished:
             reason = "the grader's process ended while it read this submission"
-            finished[number] = Row(str(files[number]), nothing(lab, seed, reason), reason)
+            finished[number] = Row(str(files[number]), zero_grade(lab, seed, reason), reason)
             done(finished[number])
     return [finished[number] for number in range(len(files))]
 
@@ -118,7 +118,7 @@ def _check_readers(files: Sequence[Path], class_name: str) -> None:
         return
     for file in files:
         try:
-            needed(read_submission(file), class_name)
+            extract_class_source(read_submission(file), class_name)
         except NotSupported as error:
             raise NotSupported(f"{file}: {error.message}. No submission was graded") from None
         except GoStoreError:
@@ -181,7 +181,7 @@ def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None
         for check in row.grade.checks
         if check.value is not None
     ]
-    glossary_line = words(check for check in row.grade.checks if not check.hidden)
+    glossary_line = glossary_pointer(check for check in row.grade.checks if not check.hidden)
     output = "\n".join([row.error, *row.grade.remarks, glossary_line]).strip()
     results = {"tests": tests, "leaderboard": ranking, "output": output}
     if execution_time_s is not None:
@@ -215,7 +215,7 @@ def feedback(check: CheckResult) -> str:
     return "\n".join(check.told)
 
 
-def words(checks: Iterable[CheckResult]) -> str:
+def glossary_pointer(checks: Iterable[CheckResult]) -> str:
     """Return a line that points to the glossary for terms in the checks' feedback, or an empty string if none occur."""
     return pointer("\n".join(map(feedback, checks)))
 

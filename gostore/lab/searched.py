@@ -11,9 +11,9 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import PolicyError
-from gostore.explore.answers import Answers
-from gostore.explore.apps import NODES_MAX, Apps, Depends, Ran
-from gostore.explore.lines import Act
+from gostore.explore.answers import FixedRandom
+from gostore.explore.apps import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
+from gostore.explore.lines import TracedEffect
 from gostore.lab.replies import StudentError, action_of
 from gostore.protocol.node import Action, Core
 from gostore.protocol.program import Program
@@ -21,10 +21,10 @@ from gostore.protocol.texts import ATTRIBUTES_MAX
 from gostore.protocol.values import pack, short, unpack
 
 if TYPE_CHECKING:
-    from gostore.lab.remote import Student
+    from gostore.lab.remote import SandboxProcess
 
 
-class Hosted:
+class SearchHost:
     """The sandbox side of model checking, which serves the requests of :class:`RemoteCallbacks`.
 
     ``packed`` encodes actions for the reply. ``nodes`` holds the nodes of a running simulation, from whose current
@@ -42,19 +42,19 @@ class Hosted:
         self._packed = packed
         self._timers = timers
         self._nodes = nodes
-        self._apps: list[Apps] = []
+        self._apps: list[LocalCallbacks] = []
 
     def begin(self, answers: str, shared: list[list[str]], clock: bool) -> int:
         """Start a new search and return its number."""
         names = {(owner, name) for owner, name in shared}
-        self._apps.append(Apps([self._program] * NODES_MAX, Answers(answers), names, clock))
+        self._apps.append(LocalCallbacks([self._program] * NODES_MAX, FixedRandom(answers), names, clock))
         return len(self._apps) - 1
 
     def start(self, search: int, node: int, name: str, peers: list[str], *rest: Any) -> Any:
         return self._told(lambda: self._apps[search].start(node, name, tuple(peers), *rest))
 
     def adopt(self, search: int, node: int, name: str, saved: bytes | None, life: int) -> Any:
-        return self._told(lambda: Ran(self._apps[search].adopt(node, self._nodes[name], saved, life), []))
+        return self._told(lambda: CallbackResult(self._apps[search].adopt(node, self._nodes[name], saved, life), []))
 
     def run(self, search: int, *args: Any) -> Any:
         return self._told(lambda: self._apps[search].run(*self._unpacked(*args)))
@@ -74,10 +74,10 @@ class Hosted:
             args = (args[0], args[1], tuple(unpack(args[2])))
         return app, saved, life, clock_s, callback, *args
 
-    def _told(self, callback: Callable[[], Ran]) -> list[Any]:
+    def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
         try:
             app, batches = callback()
-        except Depends as error:
+        except HiddenStateFound as error:
             return ["depends", *error.what]
         except PolicyError as error:
             return ["refused", error.message]
@@ -87,18 +87,20 @@ class Hosted:
 class RemoteCallbacks:
     """The grader's side of model checking: :class:`~gostore.explore.apps.Callbacks` forwarded to the sandbox."""
 
-    def __init__(self, student: Student, answers: str, shared: set[tuple[str, str]], clock: bool) -> None:
+    def __init__(self, student: SandboxProcess, answers: str, shared: set[tuple[str, str]], clock: bool) -> None:
         self._student = student
         self._search = student.ask("search", "begin", answers, [list(name) for name in sorted(shared)], clock)
         self._known: set[str] = set()
 
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
-    ) -> Ran:
+    ) -> CallbackResult:
         self._known |= {name, *peers}
         return self._ask("start", node, name, peers, life, saved, clock_s)
 
-    def run(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> Ran:
+    def run(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> CallbackResult:
         if callback == "request":
             args = (*args[:2], pack(list(args[2])))
         return self._ask("run", app, saved, life, clock_s, callback, *args)
@@ -110,25 +112,27 @@ class RemoteCallbacks:
     def view(self, app: int, saved: bytes | None, life: int) -> Any:
         return None
 
-    def acts(self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any) -> list[Act]:
+    def acts(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> list[TracedEffect]:
         if callback == "request":
             args = (*args[:2], pack(list(args[2])))
         answer = self._student.ask("search", "acts", self._search, app, saved, life, clock_s, callback, *args)
-        return [Act(kind, line) for kind, line in _pairs(answer, str, int)]
+        return [TracedEffect(kind, line) for kind, line in _pairs(answer, str, int)]
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         answer = self._student.ask("search", "attributes", self._search, app, saved, life)
         return [[short(name), short(text)] for name, text in _pairs(answer, str, str)[:ATTRIBUTES_MAX]]
 
-    def _ask(self, what: str, *args: Any) -> Ran:
+    def _ask(self, what: str, *args: Any) -> CallbackResult:
         """Run a search operation in the sandbox, and decode the resulting state and actions.
 
-        Raises :class:`Depends` or :class:`PolicyError` if the sandbox reports one, and
+        Raises :class:`HiddenStateFound` or :class:`PolicyError` if the sandbox reports one, and
         :class:`~gostore.lab.replies.StudentError` if its reply is malformed.
         """
         match self._student.ask("search", what, self._search, *args):
             case ["depends", str(owner), str(name)]:
-                raise Depends((owner, name))
+                raise HiddenStateFound((owner, name))
             case ["refused", str(why)]:
                 raise PolicyError(why)
             case ["ran", int(app), list(batches)]:
@@ -136,7 +140,7 @@ class RemoteCallbacks:
                     actions = [
                         [action_of(self._student, self._known, *encoded) for encoded in batch] for batch in batches
                     ]
-                    return Ran(app, actions)
+                    return CallbackResult(app, actions)
         raise StudentError("the student's process sent an unreadable answer")
 
 
@@ -149,7 +153,7 @@ def _pairs(answer: Any, *kinds: type) -> list[Any]:
 
 def generator_of(state: list[Any], other: Any) -> Any:
     """Restore a random generator from ``state``: the model checker's fixed one, or ``other`` set to that state."""
-    if state[0] == Answers.STATE:
-        return Answers(*state[1])
+    if state[0] == FixedRandom.STATE:
+        return FixedRandom(*state[1])
     other.setstate((state[0], tuple(state[1]), state[2]))
     return other

@@ -172,7 +172,7 @@ def cells_of(submission: str | Submission | PolicySource) -> Submission:
     return [Cell(0, text)] if isinstance(text, str) else text
 
 
-def needed(submission: str | Submission | PolicySource, class_name: str) -> PolicySource:
+def extract_class_source(submission: str | Submission | PolicySource, class_name: str) -> PolicySource:
     """Extract the source of the class ``class_name`` and its dependencies from a submission.
 
     Raises :class:`BadRequest` if the class is not defined, or imports a module that is not installed.

@@ -14,24 +14,24 @@ from typing import Final
 
 from gostore.client.connection import Connection
 from gostore.client.thread import ClientThread
-from gostore.launch.control import Control
-from gostore.launch.place import Place
+from gostore.launch.control import ZygoteClient
+from gostore.launch.place import ClusterDirectory
 
 AT_EXIT_TIMEOUT_S: Final = 20.0
 """How long the interpreter waits at exit for one cluster to shut down, before it kills the zygote and so the nodes."""
 
 
-class Belongings:
+class ClusterResources:
     """The resources of a launched cluster that need cleanup: its zygote, its connection and its directory.
 
     They are kept apart from the cluster object, so that they can be released after it is garbage-collected.
     """
 
-    def __init__(self, place: Place, thread: ClientThread) -> None:
+    def __init__(self, place: ClusterDirectory, thread: ClientThread) -> None:
         self.place = place
         self.thread = thread
         self.pid = os.getpid()
-        self.control: Control | None = None
+        self.control: ZygoteClient | None = None
         self.connection: Connection | None = None
         self._ending: asyncio.Task[None] | None = None
         _LIVE[id(self)] = self
@@ -78,7 +78,7 @@ class Belongings:
             _LIVE.pop(id(self), None)
 
 
-_LIVE: dict[int, Belongings] = {}
+_LIVE: dict[int, ClusterResources] = {}
 
 
 def _end_all() -> None:

@@ -19,17 +19,17 @@ from typing import TYPE_CHECKING, Any
 from gostore.client.thread import client_thread
 
 if TYPE_CHECKING:
-    from gostore.launch.processes import Processes
+    from gostore.launch.processes import ProcessClusterBase
 
 _HISTORY = ("In", "Out", "exit", "quit", "get_ipython")
 
 
-class Cells:
+class CellClusterTracker:
     """Tracks which notebook cell launched which clusters, in order to stop those that a rerun replaces."""
 
     def __init__(self, shell: Any) -> None:
         self._shell = shell
-        self._launched: dict[Any, list[tuple[int, weakref.ref[Processes]]]] = {}
+        self._launched: dict[Any, list[tuple[int, weakref.ref[ProcessClusterBase]]]] = {}
         self._ending: dict[asyncio.Task[None], None] = {}
         self._run = 0
         """The number of cell executions since the first launch. It identifies the current execution."""
@@ -41,7 +41,7 @@ class Cells:
         cell_id = (get_parent() or {}).get("metadata", {}).get("cellId") if get_parent is not None else None
         return cell_id or self._shell.user_ns.get("In", [""])[-1]
 
-    def _earlier(self, cell: Any) -> list[Processes]:
+    def _earlier(self, cell: Any) -> list[ProcessClusterBase]:
         """Return the clusters that earlier runs of this cell launched and that are still running."""
         clusters = [reference() for run, reference in self._launched.get(cell, ()) if run != self._run]
         return [cluster for cluster in clusters if cluster is not None and not cluster._belongings.ended]
@@ -53,7 +53,7 @@ class Cells:
                 if cluster._place.root == Path(path).absolute():
                     cluster.stop_sync()
 
-    def launched(self, cluster: Processes) -> None:
+    def launched(self, cluster: ProcessClusterBase) -> None:
         """Record that the running cell has launched this cluster."""
         runs = self._launched.setdefault(self._cell(), [])
         runs[:] = [entry for entry in runs if entry[1]() is not None]
@@ -68,7 +68,7 @@ class Cells:
                     client_thread().loop.call_soon_threadsafe(self._end, cluster)
         self._run += 1
 
-    def _end(self, cluster: Processes) -> None:
+    def _end(self, cluster: ProcessClusterBase) -> None:
         task = asyncio.get_running_loop().create_task(cluster.stop())
         self._ending[task] = None
         task.add_done_callback(self._ending.pop)
@@ -92,15 +92,15 @@ def _is_named(thing: object, names: Mapping[str, Any]) -> bool:
     return False
 
 
-_cells: Cells | None = None
+_cells: CellClusterTracker | None = None
 
 
-def cells() -> Cells | None:
+def cells() -> CellClusterTracker | None:
     """Return the cluster tracker of this process's notebook, or None if the process does not run IPython."""
     global _cells  # noqa: PLW0603 - a process has one notebook
     shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
     if shell is None:
         return None
     if _cells is None or _cells._shell is not shell:
-        _cells = Cells(shell)
+        _cells = CellClusterTracker(shell)
     return _cells

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from typing import Any
 
 
-class _Unread(ssl.SSLContext):
+class _LazySSLContext(ssl.SSLContext):
     """An ``SSLContext`` that loads the default certificates on first use and then turns into an ordinary context."""
 
     def _read(self) -> ssl.SSLContext:
@@ -29,18 +29,18 @@ class _Unread(ssl.SSLContext):
 
 
 @contextmanager
-def read_later() -> Iterator[None]:
+def defer_certificate_loading() -> Iterator[None]:
     """Make the SSL contexts that are created within the block load the system's certificates lazily."""
 
     def load_later(self: ssl.SSLContext, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH) -> None:
         if type(self) is ssl.SSLContext and purpose is ssl.Purpose.SERVER_AUTH:
-            self.__class__ = _Unread
+            self.__class__ = _LazySSLContext
         else:
             load(self, purpose)
 
     def set_later(self: ssl.SSLContext) -> None:
         if type(self) is ssl.SSLContext:
-            self.__class__ = _Unread
+            self.__class__ = _LazySSLContext
         else:
             set_paths(self)
 

@@ -17,16 +17,16 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.client.connection import Connection, client_env
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.client.record import read_record
 from gostore.client.thread import client_thread
 from gostore.cluster.anchored import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
-from gostore.launch.invitation import LETTERS, LOOPBACK, Code, Invitation
-from gostore.launch.processes import ProcessCluster, weakly
+from gostore.launch.invitation import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
+from gostore.launch.processes import ProcessCluster, weak_callback
 from gostore.system.interfaces import own_address
 from gostore.testbed.attached import AttachedCluster, AttachedFaults
-from gostore.testbed.transport import tell_links
+from gostore.testbed.transport import send_link_faults
 
 CLUSTER: Final = "classroom"
 ANCHORS: Final = 3
@@ -65,14 +65,14 @@ class ClassroomFaults(AttachedFaults):
     async def _restart(self, name: str) -> None:
         await self._here._restart_node(name)
         self._follow_again(name)
-        await tell_links(self._connected(), self.links(), self._answers, only=name)
+        await send_link_faults(self._connected(), self.links(), self._answers, only=name)
 
     async def _pause(self, name: str) -> None:
         await self._here._pause_node(name)
 
     async def _resume(self, name: str) -> None:
         await self._here._resume_node(name)
-        await tell_links(self._connected(), self.links(), self._answers, only=name)
+        await send_link_faults(self._connected(), self.links(), self._answers, only=name)
 
 
 class Classroom(AttachedCluster):
@@ -88,11 +88,11 @@ class Classroom(AttachedCluster):
         super().__init__(CLUSTER, client_thread(), connection)
         self._here = here
         self.faults = ClassroomFaults(self, here)
-        connection.is_usable = weakly(self._answers)
+        connection.is_usable = weak_callback(self._answers)
         first = here._processes[next(iter(here.nodes))]
-        self.code = str(Code(own_address(first.host), first.ports["tcp"], here._secret))
+        self.code = str(JoinCode(own_address(first.host), first.ports["tcp"], here._secret))
         self.short_code = ""
-        self._invitation = Invitation(self.code)
+        self._invitation = CodeExchangeServer(self.code)
 
     @classmethod
     async def open(cls, here: ProcessCluster) -> Classroom:
@@ -122,7 +122,7 @@ class Classroom(AttachedCluster):
             import spake2  # noqa: F401
 
             local_code = await self._invitation.open(next(iter(self._here._processes.values())).host)
-            self.short_code = str(Code.read(local_code)._replace(host=Code.read(self.code).host))
+            self.short_code = str(JoinCode.read(local_code)._replace(host=JoinCode.read(self.code).host))
 
     async def _shut_down(self) -> None:
         connection = self._connection
@@ -148,7 +148,7 @@ class Classroom(AttachedCluster):
     def _answers(self, name: str) -> bool:
         return self.life_of(name).answers
 
-    def life_of(self, name: str) -> Life:
+    def life_of(self, name: str) -> ProcessState:
         return self._here.life_of(name) if name in self._here.nodes else super().life_of(name)
 
     def why_ended(self, name: str) -> str:

@@ -29,7 +29,7 @@ LOG_TAIL_LINES = 15
 OnEvent = Callable[[dict[str, Any]], None]
 
 
-class Control:
+class ZygoteClient:
     """The client of one zygote (the fork server of a cluster). It runs on the client thread's loop.
 
     ``on_event`` is called with each of the zygote's events, in order.

@@ -22,7 +22,7 @@ from gostore.recovery.copies import adopt, is_copy
 _log = logging.getLogger("gostore.launch")
 
 
-def settle_secret(root: Path, record: Mapping[str, Any], given: str | None) -> tuple[str, list[str]]:
+def choose_secret(root: Path, record: Mapping[str, Any], given: str | None) -> tuple[str, list[str]]:
     """Choose the secret of an existing cluster, generating a new one if its directory is a copy.
 
     Returns the secret, and the fingerprints of the secrets of the clusters from which it was copied. ``given`` is the

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.testbed.transport import TransportFaults
 
 if TYPE_CHECKING:
-    from gostore.launch.processes import Processes
+    from gostore.launch.processes import ProcessClusterBase
 
 # Advice for the fault kinds that real processes do not support. An entry for a new kind is optional.
 _INSTEAD: Final = {
@@ -29,7 +29,7 @@ _INSTEAD: Final = {
 class ProcessFaults(TransportFaults):
     """Injects faults into a cluster of real processes. :class:`~gostore.faults.Faults` documents the methods."""
 
-    def __init__(self, cluster: Processes) -> None:
+    def __init__(self, cluster: ProcessClusterBase) -> None:
         super().__init__(cluster, cluster._answers)
         self._cluster = cluster
 
@@ -39,7 +39,7 @@ class ProcessFaults(TransportFaults):
 
     def _check(self, word: str, name: str) -> None:
         life = self._cluster.life_of(name)
-        fits = {"kill": life.alive, "pause": life is Life.RUNNING, "resume": life is Life.PAUSED}
+        fits = {"kill": life.alive, "pause": life is ProcessState.RUNNING, "resume": life is ProcessState.PAUSED}
         if not fits.get(word, True):
             raise BadRequest(f"{word} is not possible: {name} {self._cluster.why_ended(name)}")
 

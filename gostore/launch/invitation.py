@@ -50,10 +50,11 @@ _CODE: Final = re.compile(
 )
 
 
-class Code(NamedTuple):
+class JoinCode(NamedTuple):
     """A classroom join code: the address of one of the teacher's nodes, and the cluster's secret.
 
-    A short code instead holds the address of the teacher's :class:`Invitation` server and its four-character password.
+    A short code instead holds the address of the teacher's :class:`CodeExchangeServer` server and its four-character
+    password.
     """
 
     host: str
@@ -69,7 +70,7 @@ class Code(NamedTuple):
         return f"{address}-{self.secret}"
 
     @classmethod
-    def read(cls, text: Any) -> Code:
+    def read(cls, text: Any) -> JoinCode:
         """Parse a code of the form ``[HOST:]PORT-SECRET``. Raises :class:`BadRequest` if it is malformed."""
         match = _CODE.fullmatch(text.strip()) if isinstance(text, str) else None
         if match is None or not 0 < int(match["port"]) < 65_536:
@@ -81,7 +82,7 @@ class Code(NamedTuple):
         return code._replace(secret=code.secret.lower()) if code.is_short else code
 
 
-class Invitation:
+class CodeExchangeServer:
     """A server that hands the long join code to clients that prove that they know the short one.
 
     It runs on the event loop that opens it.
@@ -145,7 +146,7 @@ class Invitation:
             self.wrong -= 1
 
 
-async def accept(code: Code) -> str:
+async def redeem_short_code(code: JoinCode) -> str:
     """Exchange a short join code for the long one at the teacher's notebook, and return the long code.
 
     Raises :class:`Unauthorized` for a wrong password, and :class:`Unreachable`.

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
-from gostore.launch.spawn import NODE_ENTRY, start_zygote, why_no_process
+from gostore.launch.spawn import NODE_ENTRY, explain_fork_error, start_zygote
 from gostore.recovery.departure import has_left
 from gostore.system.private import check_owner, make_private
 
@@ -39,7 +39,7 @@ def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any
     return {name: facts for name, facts in nodes if name not in FILES and not has_left(root / name)}
 
 
-class Place:
+class ClusterDirectory:
     """The locked directory of one cluster, with its zygote process. Without a path, the directory is temporary.
 
     Call :meth:`boot` before any slow imports, so that the zygote starts in parallel with them.
@@ -83,7 +83,7 @@ class Place:
         except OSError as error:
             self.leave()
             if error.filename is None:  # The error comes from starting the process, not from the directory.
-                raise ConfigError(why_no_process(error)) from None
+                raise ConfigError(explain_fork_error(error)) from None
             raise ConfigError(
                 f"path = {str(self.root)!r}: {error.strerror}; expected a directory that can be read and written"
             ) from None
@@ -117,7 +117,7 @@ class Place:
         self._lock = self._kept = -1
 
 
-_TAKEN: dict[int, Place] = {}
+_TAKEN: dict[int, ClusterDirectory] = {}
 
 
 def _close_in_fork() -> None:

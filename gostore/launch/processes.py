@@ -1,8 +1,8 @@
 """The testbed backend that runs a cluster as real processes on this machine.
 
 The nodes are children of a zygote (:mod:`gostore.launch.zygote`), which is a child of this process. Resources that need
-cleanup are kept in a separate :class:`Belongings` object, because the cluster object may be garbage-collected, and the
-interpreter may exit or be killed.
+cleanup are kept in a separate :class:`ClusterResources` object, because the cluster object may be garbage-collected,
+and the interpreter may exit or be killed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.client.connection import Connection, client_env
-from gostore.client.nodes import Life, NodeHandle
+from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.client.receiver import JournalReceiver
 from gostore.client.record import read_record, write_record
 from gostore.client.thread import client_thread
@@ -27,16 +27,16 @@ from gostore.config import NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire
 from gostore.env import resolve
-from gostore.launch.belongings import Belongings
-from gostore.launch.control import Control, tail
-from gostore.launch.copies import settle_secret
+from gostore.launch.belongings import ClusterResources
+from gostore.launch.control import ZygoteClient, tail
+from gostore.launch.copies import choose_secret
 from gostore.launch.faults import ProcessFaults
-from gostore.launch.place import FILES, RECORD, Place, members_in
-from gostore.recovery.copies import place_of
+from gostore.launch.place import FILES, RECORD, ClusterDirectory, members_in
+from gostore.recovery.copies import read_anchor_identity
 from gostore.recovery.departure import has_left
 from gostore.testbed import Cluster, Testbed
 from gostore.testbed.policies import checked_policies
-from gostore.testbed.transport import tell_links
+from gostore.testbed.transport import send_link_faults
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 64
@@ -62,7 +62,7 @@ class Process:
     host: str
     settings: dict[str, Any]
     ports: dict[str, int]
-    life: Life = Life.STOPPED
+    life: ProcessState = ProcessState.STOPPED
     pid: int | None = None
     status: int | None = None
     """The exit status of the node's latest process. A negative number is the signal that terminated it."""
@@ -74,7 +74,7 @@ class Process:
         return Address(self.host, self.ports["tcp"], self.ports["udp"])
 
 
-class Processes(Cluster):
+class ProcessClusterBase(Cluster):
     """The base class of clusters of real processes: starts, kills, pauses and restarts nodes, whatever they run."""
 
     world = "processes"
@@ -82,7 +82,7 @@ class Processes(Cluster):
 
     def __init__(
         self,
-        place: Place,
+        place: ClusterDirectory,
         nodes: int | None = None,
         *,
         name: str = "gostore",
@@ -99,7 +99,7 @@ class Processes(Cluster):
         """
         thread = client_thread()
         super().__init__(name, thread)
-        self._belongings = Belongings(place, thread)
+        self._belongings = ClusterResources(place, thread)
         weakref.finalize(self, self._belongings.drop).atexit = False
         self._place = place
         self.start_timeout_s = timeout_s
@@ -143,7 +143,7 @@ class Processes(Cluster):
                     f"start it with nodes = {len(members)} and use add_node()"
                 )
             self._settings = record["settings"]
-            self._secret, self._foreign = settle_secret(self._place.root, record, secret)
+            self._secret, self._foreign = choose_secret(self._place.root, record, secret)
             self.name = record["cluster"]
         self._settings = merged(self._settings, settings)
         sources = self._sources(policies)
@@ -196,7 +196,7 @@ class Processes(Cluster):
         record = {
             "cluster": self.name, "secret": self._secret, "shards": self._settings["db"]["shards"],
             "born": self._born, "settings": self._proven, "nodes": nodes,
-            "place": place_of(self._place.root), "foreign": self._foreign,
+            "place": read_anchor_identity(self._place.root), "foreign": self._foreign,
         }  # fmt: skip
         try:
             write_record(self._place.root, record, durable=not self._place.temporary)
@@ -211,8 +211,8 @@ class Processes(Cluster):
                 "this cluster was stopped; launch another one (with the same path, if its data were kept)"
             )
         # The zygote must not keep the cluster object alive.
-        on_event = weakly(self._on_zygote)
-        control = self._belongings.control = Control(self._place.process, self._place.zygote_log, on_event)
+        on_event = weak_callback(self._on_zygote)
+        control = self._belongings.control = ZygoteClient(self._place.process, self._place.zygote_log, on_event)
         await control.open()
         self._connection = self._belongings.connection = await self._connect()
         await control.hello(self.start_timeout_s)
@@ -249,7 +249,7 @@ class Processes(Cluster):
         self._record_faults(env, lambda: asyncio.get_running_loop().time())
         connection = Connection(env, cluster=self.name, secret=self._secret, host=self._client_host())
         connection.endpoint.register(JournalReceiver(self.events.deliver))
-        connection.is_usable = weakly(self._answers)
+        connection.is_usable = weak_callback(self._answers)
         await connection.open()
         return connection
 
@@ -295,7 +295,7 @@ class Processes(Cluster):
         config = self._config(name, join, new=new)
         process.started = asyncio.get_running_loop().create_future()
         process.ended.clear()
-        before, process.life = process.life, Life.STARTING
+        before, process.life = process.life, ProcessState.STARTING
         try:
             answer = await self._control.request("start", node=name, config=config.to_dict())
         except GoStoreError as error:
@@ -310,7 +310,7 @@ class Processes(Cluster):
         connection.env.tasks.start(self._follow(name), name=f"follow {name}")
 
     @property
-    def _control(self) -> Control:
+    def _control(self) -> ZygoteClient:
         if self._belongings.control is None or self._belongings.ended:
             raise Unavailable(self._why_not_running())
         return self._belongings.control
@@ -320,7 +320,7 @@ class Processes(Cluster):
         if not self._place.temporary and self._belongings.control is not None and not self._belongings.ended:
             await self._ask_to_stop(alive)
         for process in alive:
-            process.life = Life.STOPPED
+            process.life = ProcessState.STOPPED
             process.pid = None
         await self._belongings.end()
         self._connection = None
@@ -328,8 +328,8 @@ class Processes(Cluster):
     async def _ask_to_stop(self, alive: list[Process]) -> None:
         try:
             for process in alive:
-                resumed = process.life is Life.PAUSED
-                process.life = Life.STOPPED
+                resumed = process.life is ProcessState.PAUSED
+                process.life = ProcessState.STOPPED
                 if resumed:
                     await self._signal(process, signal.SIGCONT)
                 await self._signal(process, signal.SIGTERM)
@@ -352,7 +352,7 @@ class Processes(Cluster):
 
     async def _kill_node(self, name: str) -> None:
         process = self._processes[name]
-        process.life = Life.KILLED
+        process.life = ProcessState.KILLED
         await self._signal(process, signal.SIGKILL)
         await self._wait_ended(process)
 
@@ -384,18 +384,18 @@ class Processes(Cluster):
 
     async def _tell_links(self, name: str) -> None:
         """Send the current link faults to a restarted or resumed node, which does not know them."""
-        await tell_links(self._connected(), self.faults.links(), self._answers, only=name)
+        await send_link_faults(self._connected(), self.faults.links(), self._answers, only=name)
 
     async def _pause_node(self, name: str) -> None:
         process = self._processes[name]
-        process.life = Life.PAUSED
+        process.life = ProcessState.PAUSED
         await self._signal(process, signal.SIGSTOP)
 
     async def _resume_node(self, name: str) -> None:
         process = self._processes[name]
         await self._signal(process, signal.SIGCONT)
-        if process.life is Life.PAUSED:  # It may have exited meanwhile.
-            process.life = Life.RUNNING
+        if process.life is ProcessState.PAUSED:  # It may have exited meanwhile.
+            process.life = ProcessState.RUNNING
         await self._tell_links(name)
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
@@ -450,8 +450,8 @@ class Processes(Cluster):
         if event["event"] == "exit":
             self._on_exit(process, event["status"])
         elif event["event"] == "ready":
-            if process.life is Life.STARTING:
-                process.life = Life.RUNNING
+            if process.life is ProcessState.STARTING:
+                process.life = ProcessState.RUNNING
             _settle(process.started, None)
         else:
             error = error_from_wire(event["error"])
@@ -460,7 +460,7 @@ class Processes(Cluster):
     def _on_exit(self, process: Process, status: int) -> None:
         process.pid, process.status = None, status
         if process.life.alive:
-            process.life = Life.STOPPED if has_left(self._place.root / process.name) else Life.CRASHED
+            process.life = ProcessState.STOPPED if has_left(self._place.root / process.name) else ProcessState.CRASHED
         process.ended.set()
         if self._connection is not None:
             self._connection.ended(process.name)
@@ -471,7 +471,7 @@ class Processes(Cluster):
 
     def why_ended(self, name: str) -> str:
         process = self._processes[name]
-        if process.life is not Life.CRASHED or process.status is None:
+        if process.life is not ProcessState.CRASHED or process.status is None:
             return f"is {process.life}"
         if process.status < 0:
             return f"was ended by the signal {signal.Signals(-process.status).name}"
@@ -481,9 +481,9 @@ class Processes(Cluster):
 
     def _answers(self, name: str) -> bool:
         process = self._processes.get(name)
-        return process is not None and process.life in (Life.STARTING, Life.RUNNING)
+        return process is not None and process.life in (ProcessState.STARTING, ProcessState.RUNNING)
 
-    def life_of(self, name: str) -> Life:
+    def life_of(self, name: str) -> ProcessState:
         return self._processes[name].life
 
     def pid_of(self, name: str) -> int | None:
@@ -505,10 +505,10 @@ class Processes(Cluster):
         return time.monotonic() - self._place.begun_s, self._begun_ms
 
 
-class ProcessCluster(Processes, Testbed):
+class ProcessCluster(ProcessClusterBase, Testbed):
     """A cluster of real processes that run the full store. :func:`gostore.launch.launch` creates it."""
 
-    def __init__(self, place: Place, nodes: int | None = None, **options: Any) -> None:
+    def __init__(self, place: ClusterDirectory, nodes: int | None = None, **options: Any) -> None:
         super().__init__(place, nodes, **options)
         self.fs.at = str(place.root)
 
@@ -547,7 +547,7 @@ def _settle(future: asyncio.Future[None] | None, error: GoStoreError | None) -> 
         future.exception()  # Mark it as retrieved: another node's error may be raised instead.
 
 
-def weakly(method: Callable[..., Any]) -> Callable[..., Any]:
+def weak_callback(method: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a bound method in a weak reference. The wrapper returns None once the object has been collected."""
     reference = weakref.WeakMethod(method)
 

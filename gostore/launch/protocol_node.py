@@ -28,14 +28,14 @@ from gostore.core.events import Event, Events, current_cause
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.core.slots import PolicySource
 from gostore.env import Env
-from gostore.process import Stoppable, forked, node_of
+from gostore.process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of
-from gostore.protocol.channels import Ordered
+from gostore.protocol.channels import FifoChannelEndpoint
 from gostore.protocol.driver import SERVICE, Driver
-from gostore.protocol.store import begin_life
-from gostore.protocol.values import enclosed, unpack
-from gostore.recordings.noted import Noted
-from gostore.recordings.notes import FOLDER, Notes
+from gostore.protocol.store import begin_incarnation
+from gostore.protocol.values import embed_packed, unpack
+from gostore.recordings.noted import RecordingProtocol
+from gostore.recordings.notes import FOLDER, FileInputLog
 from gostore.services.admin.control import ControlService
 from gostore.usercode.bounds import CALLBACK_CPU_S, data_bytes, node_bytes_max
 from gostore.usercode.clocks import Clock
@@ -133,7 +133,7 @@ class ProtocolService:
             raise Timeout(f"the protocol has not answered {kind} in time") from None
 
 
-class ProtocolNode(Stoppable):
+class ProtocolNode(StoppableNode):
     """A node that runs a user's protocol: an RPC endpoint, two services, and the driver once the protocol starts."""
 
     def __init__(self, config: NodeConfig, env: Env) -> None:
@@ -142,9 +142,9 @@ class ProtocolNode(Stoppable):
         self.env = env
         self.status_code = 0
         self.driver: Driver | None = None
-        self._noted: Noted
+        self._noted: RecordingProtocol
         """The protocol, wrapped to record its inputs. Like the driver, it is set when the protocol starts."""
-        self.ordered: Ordered
+        self.ordered: FifoChannelEndpoint
         source = PolicySource.from_wire(config.policies["protocol"])
         self._program = runnable_of(source, os.path.join(config.data_dir, "program"))
         self._peers = Peers()
@@ -164,7 +164,7 @@ class ProtocolNode(Stoppable):
             stamp=env.hlc.now,
             time_s=lambda: time.monotonic() - self._begun_s,
         )
-        self.life = await begin_life(env.disk)
+        self.life = await begin_incarnation(env.disk)
         # The endpoint's own traffic is not part of the protocol, so it is published on a separate bus.
         quiet = copy.copy(env)
         quiet.events = Events(env.name, stamp=lambda: 0, time_s=asyncio.get_running_loop().time)
@@ -173,7 +173,7 @@ class ProtocolNode(Stoppable):
             quiet, cluster=config.cluster, secret=config.secret, host=config.host, tcp_port=config.tcp_port,
             udp_port=config.udp_port, incarnation=self.life, resolver=self._peers, config=config.comm,
         )  # fmt: skip
-        self.ordered = Ordered(env, self.endpoint, self.life)
+        self.ordered = FifoChannelEndpoint(env, self.endpoint, self.life)
         self._admin = ProtocolAdmin(env, self.endpoint, self)
         self.endpoint.register(self._admin)
         self.endpoint.register(ProtocolService(self))
@@ -195,8 +195,8 @@ class ProtocolNode(Stoppable):
         self._peers.addresses, self._channels = peers, channels
         clock = self.env.clock
         data_dir = Path(self.config.data_dir)
-        notes = Notes(data_dir.parent / FOLDER / data_dir.name, self.life)
-        self._noted = Noted(self._program, notes, lambda: time.monotonic() - begun_s)
+        notes = FileInputLog(data_dir.parent / FOLDER / data_dir.name, self.life)
+        self._noted = RecordingProtocol(self._program, notes, lambda: time.monotonic() - begun_s)
         self.driver = Driver(
             self.env, self._noted, self, peers=tuple(peers), life=self.life,
             clock=Clock(lambda: clock.wall_s() - wall_s),
@@ -263,7 +263,7 @@ class ProtocolNode(Stoppable):
             future.set_result((ok, data))
 
     def delivered(self, data: bytes) -> Any:
-        return enclosed(data)  # The event feed cannot carry tuples.
+        return embed_packed(data)  # The event feed cannot carry tuples.
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> asyncio.TimerHandle:
         return asyncio.get_running_loop().call_later(seconds, function, name)
@@ -290,14 +290,16 @@ class ProtocolNode(Stoppable):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a protocol node in a child of the zygote and return its exit status. See :func:`gostore.process.forked`."""
-    return forked(lambda on_ready: _serve(config, sockets, on_ready), ready_fd)
+    """Run a protocol node in a child of the zygote and return its exit status. See
+    :func:`gostore.process.run_forked`.
+    """
+    return run_forked(lambda on_ready: _serve(config, sockets, on_ready), ready_fd)
 
 
 async def _serve(
     config: NodeConfig, sockets: dict[str, socket.socket], on_ready: Callable[[dict[str, Any]], None]
 ) -> int:
-    async with node_of(ProtocolNode, config, sockets) as node:
+    async with open_real_node(ProtocolNode, config, sockets) as node:
         _limit_memory()
         _watch_callbacks(asyncio.get_running_loop())
         await node.start()

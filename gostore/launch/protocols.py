@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Final, cast
 
 from gostore.client.connection import Connection
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.config import NodeConfig
 from gostore.core.errors import (
     BadRequest,
@@ -22,27 +22,27 @@ from gostore.core.errors import (
 )
 from gostore.core.events import Event
 from gostore.core.slots import PolicySource
-from gostore.launch.place import Place
-from gostore.launch.processes import Processes
-from gostore.protocol import beside, prepare, programs
+from gostore.launch.place import ClusterDirectory
+from gostore.launch.processes import ProcessClusterBase
+from gostore.protocol import auxiliary_programs, prepare, programs
 from gostore.protocol.program import Runnable
 from gostore.protocol.store import LIFE
-from gostore.protocol.values import disclosed, pack, unpack
-from gostore.recordings.notes import forget_notes, notes_in
+from gostore.protocol.values import pack, unpack, unpack_embedded
+from gostore.recordings.notes import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import check_number
-from gostore.testbed.protocols import ProtocolCluster, attributes_in, reply_of
+from gostore.testbed.protocols import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recorded import recording_of
 
 BEGIN_TIMEOUT_S: Final = 15.0
 
 
-class ProtocolProcesses(Processes, ProtocolCluster):
+class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     """A cluster of real processes that run the user's protocol. :func:`gostore.launch.launch` creates it."""
 
     def __init__(
         self,
-        place: Place,
+        place: ClusterDirectory,
         nodes: int | None,
         protocol: type | PolicySource | Runnable,
         *,
@@ -54,7 +54,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
     ) -> None:
         check_number("timeout_s", timeout_s)
         self._program = prepare(protocol)
-        if services := beside(self._program):
+        if services := auxiliary_programs(self._program):
             raise ConfigError(f"services = {list(services)}: only a simulated cluster has them; use gs.simulate(...)")
         self._others_run = programs(others, channels)
         self._known: dict[str, None] = {}
@@ -92,7 +92,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
     def _recorded(self, attributes: Mapping[str, Mapping[str, str]]) -> Recording:
         until_s = self._time()[0]
         sources = {name: self._others_run.get(name, self._program).source for name in self._known}
-        return recording_of(self, notes_in(self._place.root), until_s, sources, attributes)
+        return recording_of(self, read_input_logs(self._place.root), until_s, sources, attributes)
 
     async def _shut_down(self) -> None:
         if self._stopped and self._left is None:
@@ -102,7 +102,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
     # life cycle: start the processes first, then the protocol on all of them at once
 
     async def _boot(self) -> None:
-        forget_notes(self._place.root)
+        delete_input_logs(self._place.root)
         await super()._boot()
 
     async def _came_up(self) -> None:
@@ -120,7 +120,7 @@ class ProtocolProcesses(Processes, ProtocolCluster):
 
     def _on_event(self, event: Event) -> None:
         if event.kind == "deliver":
-            cast(dict[str, Any], event.data)["value"] = disclosed(event.data["value"])
+            cast(dict[str, Any], event.data)["value"] = unpack_embedded(event.data["value"])
         super()._on_event(event)
 
     async def _begin(self, names: list[str]) -> None:
@@ -200,12 +200,12 @@ class ProtocolProcesses(Processes, ProtocolCluster):
             why = self._failure_of(node) or f"{node} {self.why_ended(node)}"
             raise Unavailable(f"no answer to {kind}: {why}", definite=error.definite) from None
         ok = answer.value
-        return reply_of(node, kind, ok, unpack(bytes(answer.data)))
+        return unwrap_reply(node, kind, ok, unpack(bytes(answer.data)))
 
     # inspection
 
     def why_ended(self, name: str) -> str:
-        if self.life_of(name) is Life.CRASHED and self._failure_of(name):
+        if self.life_of(name) is ProcessState.CRASHED and self._failure_of(name):
             return "ended by an exception in its class"
         if self._processes[name].status == -signal.SIGVTALRM:
             return "was ended because a callback did not return; its log shows where it was"

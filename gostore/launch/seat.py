@@ -12,7 +12,7 @@ import re
 import unicodedata
 from typing import Any, Final
 
-from gostore.client.conditions import Missing, Statuses, good_ones, silent
+from gostore.client.conditions import Missing, Statuses, silent, successful_statuses
 from gostore.client.target import Target
 from gostore.client.thread import client_thread
 from gostore.cluster.anchored import is_anchor
@@ -21,8 +21,8 @@ from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable
 from gostore.core.twins import sync_twin
 from gostore.launch.classroom import CLUSTER, SETTINGS
-from gostore.launch.invitation import LOOPBACK, Code, accept
-from gostore.launch.place import FILES, Place
+from gostore.launch.invitation import LOOPBACK, JoinCode, redeem_short_code
+from gostore.launch.place import FILES, ClusterDirectory
 from gostore.launch.processes import ProcessCluster
 
 JOIN_TIMEOUT_S: Final = 120.0
@@ -35,29 +35,31 @@ NAME_SIZE_MAX: Final = 24
 """The maximum length of a student's node name, in characters. A longer one does not fit its circle in the view."""
 
 
-class _Own(ProcessCluster):
+class _StudentNodeCluster(ProcessCluster):
     """A cluster object that manages only the student's own node. It is ready as soon as that node is online."""
 
     def _not_ready(self, statuses: Statuses) -> Missing:
-        waiting = [(name, f"is {s['state']}") for name, s in good_ones(statuses).items() if s["state"] != "online"]
+        waiting = [
+            (name, f"is {s['state']}") for name, s in successful_statuses(statuses).items() if s["state"] != "online"
+        ]
         return silent(statuses) + waiting
 
 
-class Seat(Client):
+class ClassroomClient(Client):
     """A student's client of a classroom cluster, which also runs the student's node. :func:`join` creates it."""
 
-    def __init__(self, code: Code, name: str) -> None:
+    def __init__(self, code: JoinCode, name: str) -> None:
         super().__init__(Target(CLUSTER, code.secret, seeds=(Address(code.host, code.port, 0),)))
         self.code = code
         self.name = name
-        self._own: _Own | None = None
+        self._own: _StudentNodeCluster | None = None
 
     @property
     def joined(self) -> bool:
         """Whether this notebook's node is running."""
         return self._own is not None and self._own.life_of(self.name).alive
 
-    async def open(self) -> Seat:
+    async def open(self) -> ClassroomClient:
         """Connect, start the node and wait until it is a member of the cluster. Raises the errors of :func:`join`."""
         if self.joined:
             return self
@@ -79,11 +81,11 @@ class Seat(Client):
     async def _add_node(self) -> None:
         code = self.code
         status = (await self._connected().call("admin", "status", repeatable=True)).value
-        directory = Place(None)
+        directory = ClusterDirectory(None)
         directory.boot()
         # If the classroom is on another computer, this node must be reachable from the network too.
         host = LOOPBACK[0] if code.host in LOOPBACK else "::" if ":" in code.host else "0.0.0.0"  # noqa: S104
-        self._own = _Own(
+        self._own = _StudentNodeCluster(
             directory, name=CLUSTER, secret=code.secret, timeout_s=JOIN_TIMEOUT_S,
             settings={**SETTINGS, "host": host, "db": {"shards": status["shard_count"]}},
             contacts={self.name: (str(Address(code.host, code.port, 0)), *self._members())},
@@ -137,21 +139,21 @@ def _hint(host: str) -> str:
     )
 
 
-async def _exchange_code(short: Code) -> Code:
+async def _exchange_code(short: JoinCode) -> JoinCode:
     try:
-        return Code.read(await accept(short))
+        return JoinCode.read(await redeem_short_code(short))
     except Unreachable as error:
         raise Unreachable(f"{error.message}; {_hint(short.host)}") from None
 
 
-_accepted: dict[Code, Code] = {}
+_accepted: dict[JoinCode, JoinCode] = {}
 """The long code for each short code that this notebook has exchanged, so that rejoining needs no new exchange."""
 
-_seats: dict[str, Seat] = {}
+_seats: dict[str, ClassroomClient] = {}
 """This notebook's classroom nodes by name. They are kept here so that they survive if the caller drops the result."""
 
 
-def join(code: str, name: str | None = None) -> Seat:
+def join(code: str, name: str | None = None) -> ClassroomClient:
     """Add a node to the classroom with this join code. The node belongs to this notebook and exits with it.
 
     ``name``: the node's name; by default your login name. Returns when the node is a member of the cluster. The result
@@ -163,7 +165,7 @@ def join(code: str, name: str | None = None) -> Seat:
     """
     if isinstance(code, str):
         code = re.sub(_DASHES, "-", code)
-    parsed, name = Code.read(code), node_name(name)
+    parsed, name = JoinCode.read(code), node_name(name)
     if parsed.is_short:
         if parsed not in _accepted:
             _accepted[parsed] = client_thread().run_sync(_exchange_code(parsed))
@@ -172,7 +174,7 @@ def join(code: str, name: str | None = None) -> Seat:
         other.close_sync()
         del _seats[other.name]
     if name not in _seats:
-        _seats[name] = Seat(parsed, name).open_sync()
+        _seats[name] = ClassroomClient(parsed, name).open_sync()
     return _seats[name]
 
 

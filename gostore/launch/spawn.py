@@ -26,7 +26,7 @@ def start_zygote(log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = No
         "owner": os.getpid(),
         "entry": entry,
         "remove": None if remove is None else str(remove),
-        "path": python.places(),
+        "path": python.module_search_path(),
     }
     command = python.command("from gostore.launch.zygote import main; main()", json.dumps(options))
     with open(log, "ab") as output:
@@ -47,7 +47,7 @@ def _hash_seed() -> str:
     return seed if seed.isdigit() else str(int.from_bytes(os.urandom(4), "big"))
 
 
-def why_no_process(error: OSError) -> str:
+def explain_fork_error(error: OSError) -> str:
     """Return an error message for a failed fork, with advice if the process limit was reached."""
     message = f"no process could be started: {error.strerror}"
     if error.errno != errno.EAGAIN:

@@ -55,8 +55,8 @@ from typing import Any, NoReturn
 
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalError
-from gostore.launch.certificates import read_later
-from gostore.launch.spawn import why_no_process
+from gostore.launch.certificates import defer_certificate_loading
+from gostore.launch.spawn import explain_fork_error
 from gostore.system.lifeline import die_with_parent
 
 LINE_SIZE_BYTES_MAX = 16 * 1024 * 1024
@@ -224,7 +224,7 @@ class Zygote:
                 ends.callback(os.close, ready_write)
                 pid = _fork(ready_read)
             except OSError as error:
-                raise ConfigError(f"{node}: {why_no_process(error)}") from None
+                raise ConfigError(f"{node}: {explain_fork_error(error)}") from None
             if pid == 0:
                 self._child(config, sockets, log, ready_write)
         os.set_blocking(ready_read, False)
@@ -406,7 +406,7 @@ def main() -> None:
     options = json.loads(sys.argv[1])
     commands, answers = _private_streams()
     sys.path.extend(directory for directory in options["path"] if directory not in sys.path)
-    with read_later():
+    with defer_certificate_loading():
         entry: Entry = pkgutil.resolve_name(options["entry"])
     gc.freeze()  # Skip the usual collection first: it would take longer than forking five nodes.
     # If this raises, the directory is kept, because the owner needs to read the log in it.

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest
-from gostore.explore.apps import Depends
-from gostore.explore.blame import enough
+from gostore.explore.apps import HiddenStateFound
+from gostore.explore.blame import minimal_failing_subset
 from gostore.explore.nodes import Event, Outcome
-from gostore.explore.path import Token, Walk, hash_of, shortened, tell, text_of
-from gostore.explore.search import Failure, Invariant, judged
+from gostore.explore.path import Token, Walk, encode_steps, hash_of, shrink_counterexample, text_of
+from gostore.explore.search import Failure, Invariant, evaluate_invariant
 from gostore.explore.setup import Setup
-from gostore.explore.world import Broken, Budget, Rules, Step, World
+from gostore.explore.world import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.protocol.texts import text_of as content_text
 from gostore.protocol.values import unpack
 
@@ -30,7 +30,7 @@ ORDER: Final = ("request", "message", "timer", "double", "lose", "cut", "cut_cop
 CUT: Final = ", but loses its power before this is saved, and starts again"
 _START: Final = Event("start")
 
-Told = tuple[str, int, Any, int]
+GameTokenStep = tuple[str, int, Any, int]
 """A step in the form that a replay token stores, which is valid in any search or game of the same class."""
 
 T = TypeVar("T")
@@ -46,9 +46,9 @@ class Position:
 
     number: int
     parent: int | None
-    told: Told | None
+    told: GameTokenStep | None
     words: str
-    before: World
+    before: GlobalState
     step: Step | None
     outcomes: tuple[Outcome, ...]
     walk: Walk
@@ -106,7 +106,7 @@ class Game:
         _, node, what, cut = self.now.walk.told(step._replace(kind="message") if step.kind == "lose" else step)
         return self.take((step.kind, node, what, cut))
 
-    def take(self, told: Told) -> Position:
+    def take(self, told: GameTokenStep) -> Position:
         """Take a step that is given in the form that a token stores; otherwise the same as :meth:`act`."""
         if self.now.wrong:
             raise BadRequest("this run has ended: go back, and try something else")
@@ -129,7 +129,7 @@ class Game:
             raise BadRequest(f"there is no position {number}")
         self.at = number
 
-    def load(self, steps: Iterable[Told]) -> None:
+    def load(self, steps: Iterable[GameTokenStep]) -> None:
         """Go back to the start and take the steps of a token, stopping at the first violation."""
         steps = list(steps)
         self.at = 0
@@ -143,7 +143,7 @@ class Game:
             )
             self.take(("double" if again else kind, node, what, cut))
 
-    def _after(self, parent: Position, told: Told, number: int) -> Position:
+    def _after(self, parent: Position, told: GameTokenStep, number: int) -> Position:
         walk = parent.walk.copy()
         step = walk.step_of(("message", *told[1:]) if told[0] == "lose" else told)._replace(kind=told[0])
         rules, before = walk.rules, walk.world
@@ -153,10 +153,10 @@ class Game:
         )  # fmt: skip
         try:
             walk.take(step)
-        except Broken as error:
+        except ViolationFound as error:
             position.wrong, position.kind = str(error), error.kind
             return position
-        if self.always is not None and (wrong := judged(self.always, rules.apps(walk.world.nodes))):
+        if self.always is not None and (wrong := evaluate_invariant(self.always, rules.apps(walk.world.nodes))):
             position.wrong, position.kind = wrong, "always"
         return position
 
@@ -168,7 +168,7 @@ class Game:
                 self._rebuild()
             try:
                 return work()
-            except Depends:
+            except HiddenStateFound:
                 self._stale = True
                 raise
 
@@ -239,7 +239,7 @@ class Game:
                     node, "restart", "lose power, start again", Step("restart", node), "nodes do not fail in this game"
                 )
 
-    def _sentence(self, rules: Rules, world: World, step: Step) -> str:
+    def _sentence(self, rules: Rules, world: GlobalState, step: Step) -> str:
         if step.kind not in ("message", "double", "lose"):
             return text_of(rules, world, step)  # this mentions a crash during a save, if there is one
         text, _, sender = self._words(rules, world, step).rpartition(" ← ")
@@ -247,7 +247,7 @@ class Game:
         copy = ", and a copy stays in flight" if step.kind == "double" else ""
         return f'{self.names[step.node]} {verb} "{text}" from {sender}{copy}{CUT if step.cut else ""}'
 
-    def _words(self, rules: Rules, world: World, step: Step) -> str:
+    def _words(self, rules: Rules, world: GlobalState, step: Step) -> str:
         match step.kind:
             case "message" | "double" | "lose":
                 message = rules.nodes.messages[step.what]
@@ -276,11 +276,11 @@ class Game:
         """Return the steps that led to the current position. Drops are omitted: such a message just never arrives."""
         return [position.step for position in self.path() if position.step is not None and position.step.kind != "lose"]
 
-    def fewest(self) -> tuple[Told, ...]:
+    def fewest(self) -> tuple[GameTokenStep, ...]:
         """Shrink the current execution by removing unneeded steps one at a time, and return those that remain."""
         rules = self.now.walk.rules
         failure = Failure(self.now.wrong, self.now.kind, self.steps())
-        return tell(rules, shortened(rules, failure, self.always).steps)
+        return encode_steps(rules, shrink_counterexample(rules, failure, self.always).steps)
 
     def token(self) -> Token:
         """Return the current execution as a token that :func:`gostore.explore.replay.replay` can replay."""
@@ -291,16 +291,18 @@ class Game:
         check = config.check if isinstance(config.check, str) else None
         return Token(
             len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks, check,
-            tell(rules, self.steps()), self.now.wrong, self.now.kind, classes,
+            encode_steps(rules, self.steps()), self.now.wrong, self.now.kind, classes,
         )  # fmt: skip
 
     def guilty(self) -> list[str]:
         """Return a minimal list of nodes whose states violate the invariant. Call this only if it is violated."""
         assert self.always is not None
         always, apps = self.always, self.now.walk.rules.apps(self._world(self.now).nodes)
-        return enough(list(apps), lambda names: judged(always, {name: apps[name] for name in names}))
+        return minimal_failing_subset(
+            list(apps), lambda names: evaluate_invariant(always, {name: apps[name] for name in names})
+        )
 
-    def _world(self, position: Position) -> World:
+    def _world(self, position: Position) -> GlobalState:
         """Return the global state at ``position``. After a violating step, it includes the effect on that node."""
         world = position.walk.world
         if position.wrong and position.step is not None:
@@ -313,7 +315,7 @@ class Game:
         return position.walk.rules.attributes(self._world(position))
 
 
-def _outcomes(rules: Rules, world: World, step: Step) -> tuple[Outcome, ...]:
+def _outcomes(rules: Rules, world: GlobalState, step: Step) -> tuple[Outcome, ...]:
     whole = rules.outcome(world, step)
     if not step.cut:
         return (whole,)

@@ -9,8 +9,8 @@ from gostore.core.errors import BadRequest
 from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup
 from gostore.explore.world import Budget, Step
-from gostore.play.game import Game, Told
-from gostore.play.picture import Story
+from gostore.play.game import Game, GameTokenStep
+from gostore.play.picture import GameJournal
 from gostore.play.situations import UNSAVED, Facts
 
 STEPS: Final = 24
@@ -40,16 +40,16 @@ def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: in
     return game
 
 
-def facts_of(game: Game) -> Facts:
+def count_situations(game: Game) -> Facts:
     """Count the situations that occurred on the path to the game's current position."""
-    facts = Facts().read(Story(game).events)
+    facts = Facts().read(GameJournal(game).events)
     for position in game.path():
         facts.saves |= any(outcome.cuts for outcome in position.outcomes)
         facts.found[UNSAVED] += position.step is not None and position.step.cut > 0
     return facts
 
 
-def steps_to(found: Setup, situation: str, always: Invariant | None) -> list[Told]:
+def find_situation_steps(found: Setup, situation: str, always: Invariant | None) -> list[GameTokenStep]:
     """Return the steps of a short execution in which ``situation`` occurs, trying lengths in increasing order.
 
     Raises :class:`BadRequest` if none is found.
@@ -57,6 +57,6 @@ def steps_to(found: Setup, situation: str, always: Invariant | None) -> list[Tol
     for length in range(1, STEPS + 1):
         for seed in range(RUNS_EACH):
             game = random_game(found, BUDGET, always, seed, length)
-            if facts_of(game).found[situation]:
+            if count_situations(game).found[situation]:
                 return [position.told for position in game.path() if position.told is not None]
     raise BadRequest(f"in {RUNS_EACH * STEPS} random runs it did not happen that {situation}")

@@ -12,16 +12,16 @@ from typing import Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.explore.run import judges_of
+from gostore.explore.run import normalize_checks
 from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup, setup
 from gostore.explore.world import Budget
-from gostore.play.happen import facts_of, random_game, steps_to
-from gostore.play.player import Player, game_of
+from gostore.play.happen import count_situations, find_situation_steps, random_game
+from gostore.play.player import Player, make_player
 from gostore.play.recorded import asks_of_run
 from gostore.play.situations import SITUATIONS, UNSAVED, Facts
-from gostore.viz.assets import small
-from gostore.viz.placed import Placed
+from gostore.viz.assets import build_widget_module
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.scene import plural
 from gostore.viz.still import live
 
@@ -67,8 +67,8 @@ class Situations:
             raise BadRequest(f"make({situation!r}): name a situation, or its number from 1 to {len(names)}")
         if self._config is None:
             raise BadRequest("only the class of a simulated cluster can be led into a situation")
-        steps = steps_to(self._config, str(situation), self._always)
-        player = game_of(self._config, self._always)
+        steps = find_situation_steps(self._config, str(situation), self._always)
+        player = make_player(self._config, self._always)
         player.begin(steps, f"Now {situation}. Is your class still correct? Go on from here.")
         return player
 
@@ -81,13 +81,13 @@ class Situations:
         return "\n".join([f"In {plural(self.runs, 'run')}:", *rows, *more])
 
     def _ipython_display_(self) -> None:
-        Table(self)._ipython_display_()
+        SituationTable(self)._ipython_display_()
 
 
-class Table(Placed):
+class SituationTable(FallbackWidget):
     """The notebook widget that shows :class:`Situations` as a table. Each row has a button that opens a game."""
 
-    _esm = small(Path(__file__).with_name("passed.js"))
+    _esm = build_widget_module(Path(__file__).with_name("passed.js"))
     _css = Path(__file__).with_name("passed.css").read_text(encoding="utf-8")
     head = traitlets.Unicode().tag(sync=True)
     rows: Any = traitlets.List().tag(sync=True)
@@ -147,7 +147,7 @@ def _setup_of(run: Any, check: Any) -> tuple[Setup | None, Invariant | None]:
     """Return the setup and invariant for playing a run's protocol, or ``(None, None)``, as for real processes."""
     if not hasattr(run, "programs"):
         return None, None
-    judge, always = judges_of(check, None)
+    judge, always = normalize_checks(check, None)
     programs = run.programs()
     asks = {client: requests[:ASKED] for client, requests in list(asks_of_run(run).items())[:CLIENTS]}
     try:
@@ -165,7 +165,7 @@ def situations_of_search(found: Setup, always: Invariant | None, budget: Budget)
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
     for seed in range(ORDERS):
-        facts = facts_of(random_game(found, budget, always, seed))
+        facts = count_situations(random_game(found, budget, always, seed))
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(found.channels))
     return Situations(

@@ -11,7 +11,7 @@ from gostore.check.history import History, Operation
 from gostore.check.requests import MODEL
 from gostore.core.events import Event
 from gostore.explore.before import history_before
-from gostore.explore.blame import enough
+from gostore.explore.blame import minimal_failing_subset
 from gostore.explore.clients import REQUESTS_MAX
 from gostore.explore.judges import Delivered
 from gostore.explore.nodes import Outcome
@@ -28,7 +28,7 @@ NAMES_EVERY = 12
 """The number of diagram rows after which the node names are repeated. The game shows about twenty rows at a time."""
 
 
-class Story:
+class GameJournal:
     """The journal ``events`` and client ``history`` of the path to a game's current position.
 
     The time of an event is the number of its step. ``words`` maps the index of an event to a custom label, for
@@ -163,7 +163,7 @@ class Story:
                 if not result and result.verdict != "unknown":
                     return result.sentence, [event for fact in result.about if (event := self._event_of(fact))]
             case "check" if isinstance(check, Delivered) and self._delivered:
-                return now.wrong, [delivery.event for delivery in enough(self._delivered, check)]
+                return now.wrong, [delivery.event for delivery in minimal_failing_subset(self._delivered, check)]
             case "always" if game.always is not None:
                 last = {event.node: event for event in self.events}
                 return now.wrong, [last[name] for name in game.guilty()]

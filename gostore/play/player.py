@@ -15,20 +15,20 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.events import Event
 from gostore.explore import explore
 from gostore.explore.path import Token
-from gostore.explore.repeated import Repeated, repeat
+from gostore.explore.repeated import RecordingReplay, replay_recording
 from gostore.explore.schedule import schedule_of
 from gostore.explore.search import Invariant
 from gostore.explore.setup import Setup, setup
 from gostore.explore.world import Budget
-from gostore.play.game import POSITIONS_MAX, Game, Option, Told
-from gostore.play.picture import Story
+from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
+from gostore.play.picture import GameJournal
 from gostore.play.recorded import asks_of_recording, asks_of_run, steps_of_run, take_recorded
-from gostore.play.requests import ROUNDS, model_of, requests_in
+from gostore.play.requests import ROUNDS, find_request_kinds, infer_check
 from gostore.protocol import prepare
 from gostore.recordings.noted import BEGUN
-from gostore.recordings.recording import Recording, opened_recording
-from gostore.viz.assets import HOME, small
-from gostore.viz.placed import Placed
+from gostore.recordings.recording import Recording, as_recording
+from gostore.viz.assets import HOME, build_widget_module
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.spacetime import SpaceTime
 from gostore.viz.steps import state_after
 from gostore.viz.still import live_image
@@ -48,10 +48,10 @@ BEFORE: Final = 30
 """The number of steps before the violation at which a game starts, if the whole recording cannot be played."""
 
 
-class Player(Placed):
+class Player(FallbackWidget):
     """The notebook widget for an interactive game; see :func:`play`. ``game`` holds its tree of positions."""
 
-    _esm = small(HOME / "cards.js", Path(__file__).with_name("play.js"))
+    _esm = build_widget_module(HOME / "cards.js", Path(__file__).with_name("play.js"))
     _css = (HOME / "cards.css").read_text(encoding="utf-8") + Path(__file__).with_name("play.css").read_text("utf-8")
     title = traitlets.Unicode().tag(sync=True)
     names = traitlets.List(traitlets.Unicode()).tag(sync=True)
@@ -96,7 +96,7 @@ class Player(Placed):
 
     def space_time(self) -> SpaceTime:
         """Return the steps so far as a space-time diagram."""
-        story = Story(self.game)
+        story = GameJournal(self.game)
         return story.diagram(story.sentence() if self.game.now.wrong else self.title, WIDTH_PX)
 
     def save(self, path: str | Path) -> Path:
@@ -139,16 +139,16 @@ class Player(Placed):
             return result.sentence
         return self.load(Token.parse(result.token).steps)
 
-    def begin(self, steps: Iterable[Told], note: str) -> None:
+    def begin(self, steps: Iterable[GameTokenStep], note: str) -> None:
         """Take ``steps`` from the start, let the player continue from there, and show the message ``note``."""
         self.game.load(steps)
         self._draw(note)
 
-    def load(self, steps: Iterable[Told]) -> str:
+    def load(self, steps: Iterable[GameTokenStep]) -> str:
         """Add ``steps`` as a branch, go back to the start, and return a sentence that says where they lead."""
         self.game.load(steps)
         end = self.game.at
-        wrong = Story(self.game).sentence()
+        wrong = GameJournal(self.game).sentence()
         self.game.at = 0
         return f"{wrong}, after {len(self.game.path(end)) - 1} steps. Press the right arrow to see them."
 
@@ -157,7 +157,7 @@ class Player(Placed):
     def _draw(self, note: str = "") -> None:
         game = self.game
         self._options = game.options()
-        story = Story(game)
+        story = GameJournal(game)
         now = game.now
         self._wrong = story.sentence() if now.wrong else ""
         steps = len(game.path()) - 1
@@ -225,12 +225,12 @@ class Player(Placed):
 
 def open_failure(found: Setup, token: Token, always: Invariant | None) -> Player:
     """Return a game in which the counterexample of a search is loaded, positioned at its start."""
-    player = game_of(found, always, token.answers)
+    player = make_player(found, always, token.answers)
     player._draw(player.load(token.steps))
     return player
 
 
-def game_of(
+def make_player(
     found: Setup, always: Invariant | None, answers: str = "any", *, timers: int = TIMERS, crashes: int = CRASHES
 ) -> Player:
     """Return a new game for a search configuration, in which every kind of fault is allowed and checked."""
@@ -239,7 +239,7 @@ def game_of(
 
 
 def play_recording(
-    recording: Recording | Repeated | str | PathLike[str], protocol: Any, check: Any, always: Invariant | None,
+    recording: Recording | RecordingReplay | str | PathLike[str], protocol: Any, check: Any, always: Invariant | None,
     others: Mapping[str, Any] | None, step: int | None,
 ) -> Player:  # fmt: skip
     """Return a game that replays a recorded run up to its violation.
@@ -248,13 +248,13 @@ def play_recording(
     provided that all steps fit: a game has no real clocks and uses its own random numbers. Otherwise it starts
     :data:`BEFORE` steps before the violation.
     """
-    loaded = recording.recording if isinstance(recording, Repeated) else opened_recording(recording)
+    loaded = recording.recording if isinstance(recording, RecordingReplay) else as_recording(recording)
     if loaded.missing:
         node, why = next(iter(loaded.missing.items()))
         raise BadRequest(f"this run can be repeated, but not played, as the inputs of {node} are missing: {why}")
     if check is None and always is None:
-        check = model_of([request.kind for request in loaded.asked])
-    run = recording if isinstance(recording, Repeated) else repeat(
+        check = infer_check([request.kind for request in loaded.asked])
+    run = recording if isinstance(recording, RecordingReplay) else replay_recording(
         loaded, protocol, check=check, always=always, others=others
     )  # fmt: skip
     end = run.broken_at or run.step
@@ -269,7 +269,7 @@ def play_recording(
             protocol, len(loaded.nodes), ask=asks_of_recording(loaded, run.steps[begin:]), check=check, others=others,
             channels=loaded.channels, start=None if start is None else start.cluster,
         )  # fmt: skip
-        player = game_of(config, always)
+        player = make_player(config, always)
         try:
             take_recorded(player.game, run.steps[begin:end], loaded.asked)
             note = ""
@@ -318,20 +318,20 @@ def play(
 
     Raises :class:`ConfigError`, :class:`BadRequest` and :class:`PolicyError`.
     """
-    if isinstance(protocol, Recording | Repeated | str | PathLike):
+    if isinstance(protocol, Recording | RecordingReplay | str | PathLike):
         return play_recording(protocol, nodes, check, always, others, step)
     for name, value in (("timers", timers), ("crashes", crashes)):
         if type(value) is not int or value < 0:
             raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
     program = prepare(protocol)
-    kinds = requests_in(program.source.source)
+    kinds = find_request_kinds(program.source.source)
     if run is not None:
-        nodes, ask, check = len(run.nodes), asks_of_run(run), check or (model_of(kinds) if always is None else None)
+        nodes, ask, check = len(run.nodes), asks_of_run(run), check or (infer_check(kinds) if always is None else None)
     if ask is None and type(nodes) is int:
         ask = {f"n{number}": kinds * ROUNDS for number in range(1, nodes + 1)} if kinds else None
-        check = check or (model_of(kinds) if always is None else None)
+        check = check or (infer_check(kinds) if always is None else None)
     config = setup(program, nodes, ask=ask, check=check, others=others, channels=channels)
-    player = game_of(config, always, timers=timers, crashes=crashes)
+    player = make_player(config, always, timers=timers, crashes=crashes)
     if run is not None:
         game = Game(config, player.budget, always)
         try:

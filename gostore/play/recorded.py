@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from gostore.core.errors import BadRequest
-from gostore.play.game import Game, Told
+from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.noted import MESSAGE, REQUEST, key_of_timer
-from gostore.recordings.recording import Asked, RecordedStep, Recording
+from gostore.recordings.recording import RecordedRequest, RecordedStep, Recording
 
 
 def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
@@ -26,12 +26,12 @@ def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
     return asks
 
 
-def steps_of_run(cluster: Any) -> list[Told]:
+def steps_of_run(cluster: Any) -> list[GameTokenStep]:
     """Return a run's deliveries and requests as game steps. Raises :class:`BadRequest` if a node was restarted."""
     names = list(cluster.nodes)
     clients = list(asks_of_run(cluster))
     client_of = {operation.id: clients.index(str(operation.process)) for operation in cluster.history}
-    steps: list[Told] = []
+    steps: list[GameTokenStep] = []
     for event in cluster.events:
         if event.kind == "node_started" and event.data["incarnation"] > 1:
             raise BadRequest("a node was started again in it")
@@ -53,7 +53,7 @@ def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> di
     return asks
 
 
-def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequence[Asked]) -> None:
+def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequence[RecordedRequest]) -> None:
     """Take the steps of a recording in ``game``, stopping at the first violation.
 
     ``operations`` lists the recording's requests by number. Raises :class:`BadRequest` for a step that does not fit.

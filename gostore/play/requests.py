@@ -12,7 +12,7 @@ PAIRS: Final = {"enter": "leave", "acquire": "release", "lock": "unlock"}
 ROUNDS: Final = 3
 
 
-def requests_in(source: str) -> list[str]:
+def find_request_kinds(source: str) -> list[str]:
     """Return the strings with which ``source`` compares ``request.kind``.
 
     If one half of a pair such as "enter" and "leave" occurs, both halves are returned first.
@@ -39,6 +39,6 @@ def _texts_in(parts: Iterable[ast.AST]) -> Iterator[str]:
                     yield text
 
 
-def model_of(kinds: list[str]) -> str | None:
+def infer_check(kinds: list[str]) -> str | None:
     """Return the check that evidently fits these kinds of request: "lock" for enter and leave, otherwise None."""
     return "lock" if kinds and ENTER & set(kinds) and set(kinds) <= ENTER | LEAVE else None

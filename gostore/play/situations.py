@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.core.events import Event
-from gostore.viz.spacetime_words import ENTER, LEAVE, lets_in
+from gostore.viz.spacetime_words import ENTER, LEAVE, grants_lock
 
 OVERLAP: Final = "two clients asked at the same time"
 INSIDE: Final = "a client asked while another one was inside"
@@ -54,7 +54,7 @@ class Facts:
                     self._ask(event)
                 case "reply":
                     self._waiting.pop(event.data["operation"], None)
-                    if lets_in(event):
+                    if grants_lock(event):
                         self._inside.add(event.node)
                 case "send":
                     number, to = event.data["message"], event.data["to"]

@@ -30,7 +30,7 @@ END_S: Final = 1.0
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
 
-class Keeper:
+class ProgramSupervisor:
     """Supervises the processes of all external programs of one cluster. A number identifies each program."""
 
     def __init__(self) -> None:
@@ -113,7 +113,7 @@ def main() -> None:
     prctl(_PR_SET_CHILD_SUBREAPER, 1)
     cluster = socket.socket(fileno=int(sys.argv[1]))
     cluster.set_inheritable(False)
-    keeper = Keeper()
+    keeper = ProgramSupervisor()
     try:
         while True:
             method, number, *arguments = receive(cluster)

@@ -14,7 +14,7 @@ from typing import Any
 
 from gostore.core.errors import GoStoreError
 from gostore.programs.keeper import receive, send
-from gostore.programs.running import Running
+from gostore.programs.running import ProgramProcess
 from gostore.system.descriptors import connections_max
 from gostore.usercode.module_origin import on_first_import
 
@@ -25,7 +25,7 @@ class ProgramError(GoStoreError):
     code = "program_error"
 
 
-class Kept:
+class SupervisorClient:
     """Starts and kills the external programs of one cluster by sending commands to a supervisor process.
 
     The supervisor starts with the first program. It exits when the cluster is closed or this process exits.
@@ -45,7 +45,7 @@ class Kept:
         self._lock = threading.Lock()
         self._finalizer: Any = None
 
-    def start(self, command: Sequence[str], directory: str, log: str, now_s: float) -> tuple[int, str, Running]:
+    def start(self, command: Sequence[str], directory: str, log: str, now_s: float) -> tuple[int, str, ProgramProcess]:
         """Start a program and return its number, its working directory and a handle to its process.
 
         The program runs in ``directory`` if that exists, otherwise in a temporary directory. ``log`` is the file for
@@ -60,7 +60,7 @@ class Kept:
             if error:
                 raise ProgramError(f"{command[0]} {error}")
             _, pipes, _, _ = socket.recv_fds(self._supervisor, 1, 2)
-        return number, working_dir, Running(pid, pipes[0], pipes[1], log, now_s)
+        return number, working_dir, ProgramProcess(pid, pipes[0], pipes[1], log, now_s)
 
     def how_ended(self, number: int) -> str:
         """Describe, for an error message, how a program that has closed its stdout terminated."""

@@ -31,7 +31,7 @@ SHOWN: Final = 300
 _FIELDS: Final = ("id", "src", "dest", "body")
 
 
-class WrongLine(ValueError):
+class InvalidLine(ValueError):
     """A program printed a line that is not a valid message. The exception's text says what was expected."""
 
 
@@ -68,26 +68,26 @@ class ProgramMessage(NamedTuple):
 
 
 def read_line(line: bytes, name: str) -> ProgramMessage:
-    """Parse and validate a line that the node ``name`` printed. Raises :class:`WrongLine`."""
+    """Parse and validate a line that the node ``name`` printed. Raises :class:`InvalidLine`."""
     try:
         message = json.loads(line, parse_constant=_no_constant)
     except RecursionError:
-        raise WrongLine("expected one JSON object per line; this is nested too deeply") from None
+        raise InvalidLine("expected one JSON object per line; this is nested too deeply") from None
     except ValueError as error:
-        raise WrongLine(f"expected one JSON object per line, and other text on stderr ({error})") from None
+        raise InvalidLine(f"expected one JSON object per line, and other text on stderr ({error})") from None
     if not isinstance(message, dict):
-        raise WrongLine('expected an object {"src": ..., "dest": ..., "body": {...}}')
+        raise InvalidLine('expected an object {"src": ..., "dest": ..., "body": {...}}')
     if missing := [field for field in _FIELDS[1:] if field not in message]:
-        raise WrongLine(f"the field {missing[0]} is missing")
+        raise InvalidLine(f"the field {missing[0]} is missing")
     if unknown := [field for field in message if field not in _FIELDS]:
-        raise WrongLine(f"the field {short(unknown[0], 40)} is unknown; put it in the body")
+        raise InvalidLine(f"the field {short(unknown[0], 40)} is unknown; put it in the body")
     sender = message["src"]
     if sender != name and not (isinstance(sender, str) and is_client(sender)):
-        raise WrongLine(f"src is {short(sender, 40)!r}, but this node is {name!r}")
+        raise InvalidLine(f"src is {short(sender, 40)!r}, but this node is {name!r}")
     if not isinstance(message["dest"], str):
-        raise WrongLine("dest is not the name of a node")
+        raise InvalidLine("dest is not the name of a node")
     if not isinstance(message["body"], dict):
-        raise WrongLine("the body is not an object")
+        raise InvalidLine("the body is not an object")
     return ProgramMessage(sender, message["dest"], message["body"])
 
 
@@ -117,7 +117,7 @@ def _stringify_big_ints(value: Any) -> Any:
     return str(value) if isinstance(value, int) and not -(1 << 63) <= value < 1 << 64 else value
 
 
-def refusal(body: dict[str, Any]) -> dict[str, Any]:
+def decode_error_reply(body: dict[str, Any]) -> dict[str, Any]:
     """Convert a program's error reply to the ``reason`` of the client's ``RequestFailed`` exception.
 
     The result has the keys ``text``, ``code`` and ``definite`` (true if the request certainly had no effect).

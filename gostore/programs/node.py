@@ -17,14 +17,22 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final, Unpack
 
 from gostore.programs.kept import ProgramError
-from gostore.programs.lines import SERVICES, ProgramMessage, WrongLine, is_client, pack_reply, read_line, refusal
-from gostore.programs.running import Heard, Running
+from gostore.programs.lines import (
+    SERVICES,
+    InvalidLine,
+    ProgramMessage,
+    decode_error_reply,
+    is_client,
+    pack_reply,
+    read_line,
+)
+from gostore.programs.running import ProgramOutput, ProgramProcess
 from gostore.programs.threads import NEVER
 from gostore.protocol.node import Action, CancelTimer, Core, Deliver, Failed, Flood, Note, Reply, SetTimer
-from gostore.protocol.program import Start
+from gostore.protocol.program import StartArguments
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.clocks import Clock
-from gostore.usercode.steps import Steps
+from gostore.usercode.steps import StepBudget
 
 if TYPE_CHECKING:
     from gostore.programs.program import Program
@@ -67,9 +75,11 @@ class ProgramCore(Core):
 
     saves_repeat = False
 
-    def __init__(self, program: Program, name: str, peers: tuple[str, ...], log: str, **start: Unpack[Start]) -> None:
+    def __init__(
+        self, program: Program, name: str, peers: tuple[str, ...], log: str, **start: Unpack[StartArguments]
+    ) -> None:
         life, clock, saved = start["life"], start["clock"], start["saved"]
-        super().__init__(None, Steps(), name, peers, life=life, rng=start["rng"], clock=clock, saved=saved)
+        super().__init__(None, StepBudget(), name, peers, life=life, rng=start["rng"], clock=clock, saved=saved)
         self.known.update(peers)
         self.app = SimpleNamespace(program=" ".join(program.command), read=0, printed=0)
         """The attributes that the live view shows for this node: the command, and the lines read and printed."""
@@ -83,7 +93,7 @@ class ProgramCore(Core):
         """The persistent state: the working ``directory``, and the ``value`` that the program saved."""
         self._working_dir = program.place or self._state.get("directory", "")
         self._number = 0
-        self._running: Running
+        self._running: ProgramProcess
         self._requests = program.kept.requests
         self._next_id: dict[str, int] = {}
         self._first_id = (life - 1) * IDS_EACH_LIFE + 1
@@ -202,7 +212,7 @@ class ProgramCore(Core):
 
     # output of the program
 
-    def _handle_output(self, heard: Heard) -> None:
+    def _handle_output(self, heard: ProgramOutput) -> None:
         """Turn the lines that the program printed into actions.
 
         Threads may print in any order, so messages that were printed together are sorted by destination to keep the run
@@ -214,7 +224,7 @@ class ProgramCore(Core):
             self.app.printed += 1
             try:
                 message = read_line(line, self.name)
-            except WrongLine as error:
+            except InvalidLine as error:
                 self._report_invalid_line(error, line)
                 continue
             if (message.to, message.body.get("type")) in _LOCAL_COMMANDS:
@@ -235,7 +245,7 @@ class ProgramCore(Core):
                 self._report_invalid_line(error, line)
 
     def _perform(self, message: ProgramMessage) -> None:
-        """Send a message that the program printed, or run it as a local command. Raises :class:`WrongLine`."""
+        """Send a message that the program printed, or run it as a local command. Raises :class:`InvalidLine`."""
         _, to, body = message
         if to in self.known:
             self.do_later(message.sent_by(self.name))
@@ -244,18 +254,18 @@ class ProgramCore(Core):
         elif (own := _LOCAL_COMMANDS.get((to, body.get("type")))) is not None:
             own(self, body)
         elif to in SERVICES:
-            raise WrongLine(f"there is no service {to} here; start it with gs.program(..., services=[{to!r}])")
+            raise InvalidLine(f"there is no service {to} here; start it with gs.program(..., services=[{to!r}])")
         else:
-            raise WrongLine(f"there is no node {short(to, 40)!r}")
+            raise InvalidLine(f"there is no node {short(to, 40)!r}")
 
     def _reply(self, message: ProgramMessage) -> None:
         _, client, body = message
         request_id = body.get("in_reply_to")
         if type(request_id) is not int:
-            raise WrongLine("a message to a client needs in_reply_to, the msg_id of its request")
+            raise InvalidLine("a message to a client needs in_reply_to, the msg_id of its request")
         if client == CLIENT and request_id == self._init and not self._ready:
             if body.get("type") != "init_ok":
-                raise WrongLine("expected the answer init_ok")
+                raise InvalidLine("expected the answer init_ok")
             self._ready = True
             self.do(CancelTimer(_INIT))
             early, self._queued_requests = self._queued_requests, []
@@ -272,7 +282,7 @@ class ProgramCore(Core):
         if number is None:
             return  # a duplicate reply, or the client is no longer waiting
         if body.get("type") == "error":
-            refused = refusal(body)
+            refused = decode_error_reply(body)
             self.do_later(Reply(number, False, pack(refused["text"] if self._program.values else refused)))
         else:
             self.do_later(Reply(number, True, pack(body.get("value")) if self._program.values else pack_reply(body)))
@@ -280,7 +290,7 @@ class ProgramCore(Core):
     def _set_timer(self, body: dict[str, Any]) -> None:
         seconds = body.get("seconds")
         if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds < NEVER:
-            raise WrongLine("a timer needs seconds, 0 or more")
+            raise InvalidLine("a timer needs seconds, 0 or more")
         self.do(SetTimer((json.dumps(body.get("name")),), float(seconds)))
 
     def _cancel_timer(self, body: dict[str, Any]) -> None:

@@ -12,12 +12,12 @@ from typing import Any, Final, Self, Unpack
 
 from gostore.core.errors import ConfigError
 from gostore.core.slots import PolicySource
-from gostore.programs.kept import Kept
+from gostore.programs.kept import SupervisorClient
 from gostore.programs.lines import SERVICES
 from gostore.programs.node import ProgramCore
 from gostore.protocol.node import Core
 from gostore.protocol.program import Program as ClassProgram
-from gostore.protocol.program import Runnable, Start
+from gostore.protocol.program import Runnable, StartArguments
 
 Word = str | os.PathLike[str]
 
@@ -83,7 +83,7 @@ class Program:
     first: int = 1
     values: bool = False
     place: str = ""
-    kept: Kept | None = None
+    kept: SupervisorClient | None = None
     """The supervisor client that runs the processes; None until a cluster has called :meth:`opened`."""
 
     @property
@@ -98,7 +98,7 @@ class Program:
 
     def opened(self) -> Self:
         """Return a copy with its own process supervisor, for one cluster. That cluster must close it."""
-        return replace(self, kept=Kept())
+        return replace(self, kept=SupervisorClient())
 
     def close(self) -> None:
         """Kill all processes of this program."""
@@ -112,7 +112,7 @@ class Program:
 
         return {name: prepare(CLASSES[name]) for name in self.services}
 
-    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[Start]) -> Core:
+    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
         if self.place:
             os.makedirs(self.place, exist_ok=True)
         log = os.path.join(self.logs, f"{name}.log") if self.logs else ""

@@ -13,7 +13,7 @@ import sys
 import time
 from typing import Final, NamedTuple
 
-from gostore.programs.threads import AVAILABLE, BUSY, CLOCK, NEVER, Look, NotWatchable, Threads
+from gostore.programs.threads import AVAILABLE, BUSY, CLOCK, NEVER, IdleDetectionUnavailable, IdleDetector, ThreadStatus
 from gostore.system.processes import descendants, processor_s
 
 WORK_S_MAX: Final = 10.0
@@ -52,7 +52,7 @@ _sleep = getattr(time.sleep, "__wrapped__", time.sleep)
 """The real ``time.sleep``, which works even while a simulation has patched the ``time`` module."""
 
 
-class Heard(NamedTuple):
+class ProgramOutput(NamedTuple):
     """The lines that a program printed before it became idle, and its state at that point.
 
     ``wakes_s`` is the number of seconds until one of its own timers fires. ``wrong`` is the reason why it must be
@@ -65,7 +65,7 @@ class Heard(NamedTuple):
     ended: bool = False
 
 
-class Running:
+class ProgramProcess:
     """A running external program: writes its input lines, waits until it is idle, and collects its output.
 
     ``stdin`` and ``stdout`` are this process's ends of the pipes. ``log`` is the file with the program's stderr.
@@ -90,18 +90,18 @@ class Running:
         """Whether the operating system lets this process detect that the program is idle."""
         self._zero_s = CLOCK() - now_s
         """The reading of the real monotonic clock that corresponds to simulated time 0."""
-        self._processes = [Threads(pid)]
+        self._processes = [IdleDetector(pid)]
         self._lines_written = 0
         self._turns: tuple[bytes, ...] | None = None
         """The scheduler statistics of the program's threads when it was last seen idle."""
         self._ticks = 0
 
-    def give(self, line: bytes) -> Heard:
+    def give(self, line: bytes) -> ProgramOutput:
         """Write one line to the program, wait until it is idle, and return its output."""
         self._lines_written += 1
         if self._lines_written % PROCESSES_EVERY == 1 and self.watched:
             known = [process.pid for process in self._processes]
-            self._processes += [Threads(pid) for pid in descendants(self._pid) if pid not in known]
+            self._processes += [IdleDetector(pid) for pid in descendants(self._pid) if pid not in known]
         view = memoryview(line)
         while view and not self._ended:
             try:
@@ -114,7 +114,7 @@ class Running:
                 break  # the program has closed its stdin, and has probably exited
         return self.settle()
 
-    def wait(self, now_s: float) -> Heard:
+    def wait(self, now_s: float) -> ProgramOutput:
         """Sleep until the real clock has caught up with the simulated time ``now_s``, then return the output."""
         ahead_s = self._zero_s + now_s - CLOCK()
         if ahead_s > 0:
@@ -123,7 +123,7 @@ class Running:
             self._zero_s = CLOCK() - now_s
         return self.settle()
 
-    def settle(self) -> Heard:
+    def settle(self) -> ProgramOutput:
         """Wait until the program is idle, has exited or has exceeded a limit, and return its output."""
         began = progress = CLOCK()
         worked = -1.0
@@ -175,10 +175,10 @@ class Running:
 
     # the process
 
-    def _take_output(self, wakes_s: float = NEVER, wrong: str = "", ended: bool = False) -> Heard:
+    def _take_output(self, wakes_s: float = NEVER, wrong: str = "", ended: bool = False) -> ProgramOutput:
         lines, self._lines = self._lines, []
         self._last = [*self._last, *lines][-LAST_LINES:]
-        return Heard(lines, max(0.0, wakes_s - CLOCK()), wrong, ended)
+        return ProgramOutput(lines, max(0.0, wakes_s - CLOCK()), wrong, ended)
 
     def _exceeded_limit(self, waited_s: float, worked_s: float) -> str:
         """Return which limit the program has exceeded, given its blocked time and CPU time; empty if none."""
@@ -224,15 +224,15 @@ class Running:
         size = fcntl.ioctl(self._stdin, termios.FIONREAD, b"\0\0\0\0")
         return int.from_bytes(size, sys.byteorder)
 
-    def _inspect(self) -> Look:
+    def _inspect(self) -> ThreadStatus:
         if self.watched:
             try:
                 return self._threads()
-            except NotWatchable:
+            except IdleDetectionUnavailable:
                 self.watched = False
-        return Look(not self._printing.poll(SILENCE_MS), CLOCK() + SILENCE_MS / 1000, ())
+        return ThreadStatus(not self._printing.poll(SILENCE_MS), CLOCK() + SILENCE_MS / 1000, ())
 
-    def _threads(self) -> Look:
+    def _threads(self) -> ThreadStatus:
         wakes_s, ticks = NEVER, 0
         turns: list[bytes] = []
         for process in list(self._processes):
@@ -247,7 +247,7 @@ class Running:
             wakes_s = min(wakes_s, look.wakes_s)
             turns += look.turns
             ticks += look.ticks
-        return Look(True, wakes_s, tuple(turns), ticks)
+        return ThreadStatus(True, wakes_s, tuple(turns), ticks)
 
     def _cpu_s(self) -> float:
         """Return the program's CPU time in seconds, or the real clock if CPU time is not available."""

@@ -62,7 +62,7 @@ class Store(Service):
             wanted, create = body["from"], body.get("create_if_not_exists")
             if not found and not create:
                 return 20, "key does not exist"
-            if found and same(value, wanted) is False:
+            if found and json_equal(value, wanted) is False:
                 return 22, f"expected {json.dumps(wanted)}, but had {json.dumps(value)}"
         new = body["value"] if kind == "write" else body["to"]
         self.put(sender, key, new)
@@ -76,7 +76,7 @@ class Store(Service):
         raise NotImplementedError
 
 
-def same(a: Any, b: Any) -> bool:
+def json_equal(a: Any, b: Any) -> bool:
     """Return whether two JSON values are equal. Unlike Python's ``==``, this distinguishes 1 from True."""
     return json.dumps(a, sort_keys=True) == json.dumps(b, sort_keys=True)
 
@@ -114,10 +114,10 @@ class SequentialStore(Store):
         state = self.me.random.randint(oldest, self.newest)
         found, value = self._at(key, state)
         kind = body["type"]
-        changes = not found or not same(value, body["value"]) if kind == "write" else False
+        changes = not found or not json_equal(value, body["value"]) if kind == "write" else False
         if kind == "cas":
             changes = (
-                (same(value, body["from"]) and not same(body["from"], body["to"]))
+                (json_equal(value, body["from"]) and not json_equal(body["from"], body["to"]))
                 if found
                 else bool(body.get("create_if_not_exists"))
             )
@@ -129,7 +129,7 @@ class SequentialStore(Store):
 
     def put(self, sender: str, key: str, value: Any) -> None:
         versions = self.values.setdefault(key, [])
-        if versions and same(self._at(key, self.seen[sender])[1], value):
+        if versions and json_equal(self._at(key, self.seen[sender])[1], value):
             return  # the write changes nothing in the state that this client saw
         self.newest += 1
         versions.append((self.newest, value))

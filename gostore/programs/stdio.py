@@ -27,7 +27,7 @@ from gostore.programs.lines import SERVICES, is_client
 from gostore.protocol import prepare
 from gostore.protocol.driver import Driver
 from gostore.protocol.program import Runnable
-from gostore.protocol.store import begin_life
+from gostore.protocol.store import begin_incarnation
 from gostore.protocol.values import pack, unpack
 from gostore.usercode.clocks import Clock
 
@@ -122,7 +122,7 @@ class StdioNode:
         started_s = env.clock.wall_s()
         self._driver = Driver(
             env, self._program, self, peers=tuple(node for node in init["node_ids"] if node != name),
-            life=await begin_life(env.disk), clock=Clock(lambda: env.clock.wall_s() - started_s),
+            life=await begin_incarnation(env.disk), clock=Clock(lambda: env.clock.wall_s() - started_s),
             names={*init["node_ids"], name, *SERVICES},
         )  # fmt: skip
         self._driver.start()

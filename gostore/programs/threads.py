@@ -52,7 +52,7 @@ is doing. A thread that sleeps for less is about to steal work from another thre
 """
 
 
-class Look(NamedTuple):
+class ThreadStatus(NamedTuple):
     """The result of inspecting the threads of a process once.
 
     ``rests`` is true if no thread is running. ``wakes_s`` is the time, on the real monotonic clock, at which the first
@@ -67,7 +67,7 @@ class Look(NamedTuple):
 
 
 NEVER: Final = math.inf
-BUSY: Final = Look(False, NEVER, ())
+BUSY: Final = ThreadStatus(False, NEVER, ())
 CLOCK: Final[Callable[[], float]] = getattr(time.monotonic, "__wrapped__", time.monotonic)
 """The real monotonic clock, which works even while a simulation has patched the ``time`` module."""
 
@@ -75,7 +75,7 @@ CLOCK: Final[Callable[[], float]] = getattr(time.monotonic, "__wrapped__", time.
 _wall = getattr(time.time, "__wrapped__", time.time)
 
 
-class NotWatchable(Exception):
+class IdleDetectionUnavailable(Exception):
     """The operating system does not allow inspecting a program's threads, so idle detection is impossible.
 
     This happens if the user may execute the program's file but not read it, if tracing is restricted
@@ -83,7 +83,7 @@ class NotWatchable(Exception):
     """
 
 
-class Threads:
+class IdleDetector:
     """Inspects the threads of one process through ``/proc`` to detect when all of them are blocked.
 
     The files in ``/proc`` stay open, because they are read after every message.
@@ -98,8 +98,8 @@ class Threads:
         """
         self._busy = 0
 
-    def look(self) -> Look | None:
-        """Inspect all threads, or return None if the process has exited. Raises :class:`NotWatchable`."""
+    def look(self) -> ThreadStatus | None:
+        """Inspect all threads, or return None if the process has exited. Raises :class:`IdleDetectionUnavailable`."""
         try:
             if self._threads_changed():
                 self._open(os.listdir(f"/proc/{self.pid}/task"))
@@ -113,7 +113,7 @@ class Threads:
         """Return whether the number of threads has changed. Raises ``OSError`` if the process has exited."""
         return os.stat(f"/proc/{self.pid}/task").st_nlink - 2 != len(self._files)
 
-    def _inspect(self) -> Look:
+    def _inspect(self) -> ThreadStatus:
         wakes_s, ticks = NEVER, 0
         turns = []
         for name, (wchan, schedstat) in self._files.items():
@@ -126,7 +126,7 @@ class Threads:
                     known = self._known[name] = turn, self._waits(name)
             except PermissionError:
                 self.close()
-                raise NotWatchable from None
+                raise IdleDetectionUnavailable from None
             except (OSError, IndexError, ValueError):
                 self.close()  # the thread is running, or has exited
                 return BUSY
@@ -136,7 +136,7 @@ class Threads:
                 wakes_s = min(wakes_s, known[1])
                 turns.append(turn)
         self._busy = 0
-        return Look(True, wakes_s, tuple(turns), ticks)
+        return ThreadStatus(True, wakes_s, tuple(turns), ticks)
 
     def _runs(self, name: str) -> bool:
         """Return whether a thread is really running. Some systems hide ``wchan``, so ``syscall`` is read as well."""
@@ -207,7 +207,7 @@ class Threads:
             except OSError:
                 os.close(wchan)
         if names and not self._files and os.path.exists(f"/proc/{self.pid}/task/{names[0]}/stat"):
-            raise NotWatchable
+            raise IdleDetectionUnavailable
 
     def close(self) -> None:
         self._known.clear()

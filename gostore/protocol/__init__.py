@@ -27,14 +27,14 @@ def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
     """
     from gostore.core.slots import PolicySource
     from gostore.protocol.program import Program
-    from gostore.usercode.bounds import Bounds
+    from gostore.usercode.bounds import ResourceLimits
     from gostore.usercode.live import policy_source
 
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
         return protocol
     source = protocol if isinstance(protocol, PolicySource) else policy_source(cast(type, protocol))
     program = Program(source)
-    with Bounds(1).applied():
+    with ResourceLimits(1).applied():
         program.check()
     return program
 
@@ -51,14 +51,14 @@ def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runna
     return {name: prepare(other) for name, other in (others or {}).items()}
 
 
-def opened(
+def open_programs(
     program: Runnable, others: Mapping[str, Runnable]
 ) -> tuple[Runnable, dict[str, Runnable], list[Callable[[], None]]]:
     """Open ``program`` and ``others`` for one cluster, and return them with the functions to call at its shutdown.
 
     External programs need this because they run in separate processes. Protocol classes are returned unchanged.
     """
-    instances = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
+    instances = {id(one): one.opened() if hasattr(one, "open_programs") else one for one in (program, *others.values())}
     closers = [instance.close for instance in instances.values() if hasattr(instance, "close")]
     return instances[id(program)], {name: instances[id(other)] for name, other in others.items()}, closers
 
@@ -71,9 +71,9 @@ def names_of(program: Runnable, nodes: int) -> list[str]:
     return [f"n{number}" for number in range(first, first + nodes)]
 
 
-def beside(program: Runnable) -> dict[str, Runnable]:
+def auxiliary_programs(program: Runnable) -> dict[str, Runnable]:
     """Return the auxiliary services that the program needs, by name. Each runs as a protocol on a separate machine."""
-    return program.beside() if hasattr(program, "beside") else {}
+    return program.beside() if hasattr(program, "auxiliary_programs") else {}
 
 
 def refuse_store_options(**options: Any) -> None:

@@ -22,7 +22,7 @@ WAITING_MAX: Final = 100_000
 """The maximum number of messages queued for one peer. If a long partition fills the queue, the oldest are dropped."""
 
 
-class Ordered:
+class FifoChannelEndpoint:
     """The sending and receiving ends of one node's FIFO channels. ``life`` is the node's incarnation number."""
 
     def __init__(self, env: Env, endpoint: Endpoint, life: int) -> None:

@@ -86,7 +86,7 @@ class Wire(Protocol):
         ...
 
 
-class Figures:
+class NodeCounters:
     """Counters of a node's messages, requests, callbacks, saves and deliveries.
 
     The counters can outlive one incarnation: a simulation accumulates them across restarts.
@@ -117,7 +117,7 @@ class Figures:
         }
 
 
-class Postmark:
+class MessageStamper:
     """Gives a node's messages hybrid logical timestamps, and publishes their ``send`` and ``recv`` events."""
 
     def __init__(self, env: Env) -> None:
@@ -155,11 +155,11 @@ class Driver:
         peers: tuple[str, ...],
         life: int,
         clock: Clock,
-        figures: Figures | None = None,
+        figures: NodeCounters | None = None,
         names: set[str] | None = None,
-        postmark: Postmark | None = None,
+        postmark: MessageStamper | None = None,
     ) -> None:
-        self.figures = figures or Figures()
+        self.figures = figures or NodeCounters()
         self.life = life
         self.saves = False
         """Whether a write of the saved value is in progress."""
@@ -173,7 +173,7 @@ class Driver:
         self._names = names
         self._clock = clock
         self._loop = asyncio.get_running_loop()
-        self._postmark = postmark or Postmark(env)
+        self._postmark = postmark or MessageStamper(env)
         self._timers: dict[Hashable, Timer] = {}
         self.sent = 0
         """The number of messages that this incarnation has sent."""

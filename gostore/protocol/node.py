@@ -26,7 +26,7 @@ from typing import Any, Final, NamedTuple
 from gostore.core.ports import Rng
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.iterators import ENDLESS, EndlessLoop
-from gostore.usercode.steps import Steps
+from gostore.usercode.steps import StepBudget
 
 ACTIONS_MAX: Final = 20_000
 """The maximum number of actions in one callback. A node that exceeds it is flooding its cluster and is terminated."""
@@ -236,7 +236,7 @@ class Core:
     def __init__(
         self,
         cls: Any,
-        steps: Steps,
+        steps: StepBudget,
         name: str,
         peers: tuple[str, ...],
         *,

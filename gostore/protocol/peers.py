@@ -60,7 +60,7 @@ class OtherNodes(Sequence[str]):
         return repr(tuple(self))
 
 
-def besides(names: tuple[str, ...], places: Mapping[str, int], own: str) -> tuple[str, ...]:
+def names_except(names: tuple[str, ...], places: Mapping[str, int], own: str) -> tuple[str, ...]:
     """Return all ``names`` except ``own``: a tuple, or an :class:`OtherNodes` view if the cluster is large."""
     if len(names) >= SHARED_FROM:
         return cast(tuple[str, ...], OtherNodes(names, places, own))

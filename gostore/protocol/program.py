@@ -17,10 +17,10 @@ from gostore.protocol.callbacks import CALLBACKS, misspelled
 from gostore.protocol.node import Core
 from gostore.usercode.failures import describe_failure
 from gostore.usercode.loader import Code
-from gostore.usercode.surroundings import Outside
+from gostore.usercode.surroundings import ProtocolEnvironment
 
 
-class Start(TypedDict):
+class StartArguments(TypedDict):
     """The keyword arguments of :meth:`Runnable.core`: the inputs with which one incarnation of a node starts.
 
     ``note`` receives text that is printed before the core exists. Lab checks implement :class:`Runnable` themselves, so
@@ -42,7 +42,7 @@ class Runnable(Protocol):
     @property
     def source(self) -> PolicySource: ...
 
-    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[Start]) -> Core:
+    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
         """Create the core for one incarnation of the node ``name``. User code may make this raise any exception."""
         ...
 
@@ -58,10 +58,10 @@ class Program:
         self.name = source.name
         self._code = Code(source)
 
-    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[Start]) -> Core:
+    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
         """Create the core for one incarnation of a node; see :class:`Runnable`. Exceptions of the source propagate."""
         life, rng, saved = start["life"], start["rng"], start["saved"]
-        outside = Outside(rng, start["note"], start["clock"])
+        outside = ProtocolEnvironment(rng, start["note"], start["clock"])
         if life > 1:  # the user may have edited the imported modules since the previous start
             self._code.modules.clear()
         core = Core(
@@ -70,7 +70,7 @@ class Program:
         outside.note = core.note
         return core
 
-    def load(self, outside: Outside) -> Any:
+    def load(self, outside: ProtocolEnvironment) -> Any:
         """Execute the source in the environment ``outside``, and return a fresh class for one incarnation of a node.
 
         Exceptions raised by the source propagate.
@@ -88,7 +88,7 @@ class Program:
         import random
 
         try:
-            cls = self.load(Outside(random.Random(0), lambda text: None, clock))
+            cls = self.load(ProtocolEnvironment(random.Random(0), lambda text: None, clock))
         except (Exception, SystemExit) as error:
             raise PolicyError(describe_failure(error, self.source)) from None
         if not isinstance(cls, type):

@@ -25,7 +25,7 @@ FILE_SIZE_BYTES: Final = 256 * 1024
 """The file is rewritten once it is larger than both this size and eight times the value being saved."""
 
 
-async def begin_life(disk: Disk) -> int:
+async def begin_incarnation(disk: Disk) -> int:
     """Increment the node's incarnation number on disk, and return it once it is durable. The first number is 1.
 
     Raises :class:`Corrupt` or ``OSError``.

@@ -37,7 +37,7 @@ _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
 """Pairs of a base type and the function that converts an instance of a subclass to the equal plain value."""
 
 
-class _Refused(TypeError):
+class _UnsupportedValue(TypeError):
     """Raised inside the packer for a value that cannot be serialized. Its message is ready to show to the user."""
 
 
@@ -48,7 +48,7 @@ def pack(value: Any) -> bytes:
     except BaseException as error:
         for packer in _packers:
             packer.reset()  # discard partial output, which would otherwise precede the next value
-        if isinstance(error, _Refused):
+        if isinstance(error, _UnsupportedValue):
             raise TypeError(str(error)) from None
         if not isinstance(error, _UNFIT):
             raise
@@ -76,17 +76,19 @@ def unpack_foreign(data: bytes, depth: int = 0) -> Any:
     return msgpack.unpackb(data, ext_hook=extension, strict_map_key=False, use_list=True)
 
 
-def enclosed(data: bytes) -> msgpack.ExtType:
-    """Wrap the output of :func:`pack` so that it can be embedded in another message. :func:`disclosed` decodes it."""
+def embed_packed(data: bytes) -> msgpack.ExtType:
+    """Wrap the output of :func:`pack` so that it can be embedded in another message. :func:`unpack_embedded` decodes
+    it.
+    """
     return msgpack.ExtType(_VALUE, data)
 
 
-def disclosed(value: msgpack.ExtType) -> Any:
+def unpack_embedded(value: msgpack.ExtType) -> Any:
     return unpack(value.data)
 
 
 def _other(depth: int, value: Any) -> Any:
-    """Convert a value that msgpack does not support into one that it does, or raise :class:`_Refused`.
+    """Convert a value that msgpack does not support into one that it does, or raise :class:`_UnsupportedValue`.
 
     ``depth`` is the number of tuples that enclose the value.
     """
@@ -104,13 +106,15 @@ def _other(depth: int, value: Any) -> Any:
         if isinstance(value, kind):
             plain = convert(value)
             if not plain == value and value == value:  # noqa: PLR0124  # NaN differs from itself
-                raise _Refused(f"a {type(value).__name__} would arrive as {short(plain)}, which does not equal it")
+                raise _UnsupportedValue(
+                    f"a {type(value).__name__} would arrive as {short(plain)}, which does not equal it"
+                )
             return plain
     if callable(getattr(value, "item", None)) and getattr(value, "shape", None) == ():
         plain = value.item()  # a numpy scalar
         if type(plain) in (bool, int, float, str, bytes):
             return plain
-    raise _Refused(f"a value of type {type(value).__name__} cannot be sent: {_instead(value)}")
+    raise _UnsupportedValue(f"a value of type {type(value).__name__} cannot be sent: {_instead(value)}")
 
 
 def _instead(value: Any) -> str:

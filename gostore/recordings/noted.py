@@ -8,7 +8,7 @@
 ``SAVED``   time: the latest save is on disk
 ``MET``     time, peers: nodes were added or removed
 ``REFUSED`` time, reason: the node is flooding its cluster
-``COPY``    a checkpoint: the fields of ``BEGUN``, then the state of the node; see :meth:`Noted._copy`
+``COPY``    a checkpoint: the fields of ``BEGUN``, then the state of the node; see :meth:`RecordingProtocol._copy`
 ``ENDED``   time, reason: recording has stopped
 ``DID``     a checksum of the callback's actions, and the values that it read from clocks and similar sources
 =========== =======================================================================================================
@@ -33,12 +33,12 @@ from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
 from gostore.protocol.program import Runnable
 from gostore.protocol.values import pack, unpack_foreign
 from gostore.recordings.chance import packed_state
-from gostore.recordings.notes import Notes
-from gostore.recordings.states import Surroundings, Uncopyable, packed_app
+from gostore.recordings.notes import FileInputLog
+from gostore.recordings.states import ModuleVariables, UncopyableState, checkpoint_app
 from gostore.usercode.clocks import Clock
 
 if TYPE_CHECKING:
-    from gostore.recordings.remembered import Remembered
+    from gostore.recordings.remembered import MemoryInputLog
 
 BEGUN: Final = 0
 MESSAGE: Final = 1
@@ -58,7 +58,7 @@ READS_MAX: Final = 10_000
 """The maximum number of clock reads recorded for one callback. A busy-wait loop can make millions."""
 
 
-class Noted:
+class RecordingProtocol:
     """Wraps a protocol so that its node records every input in ``notes``.
 
     ``now`` returns the seconds since the cluster's start. The core's methods do not receive everything that is
@@ -66,7 +66,7 @@ class Noted:
     the operation number and serialized arguments of the next request.
     """
 
-    def __init__(self, program: Runnable, notes: Notes | Remembered, now: Callable[[], float]) -> None:
+    def __init__(self, program: Runnable, notes: FileInputLog | MemoryInputLog, now: Callable[[], float]) -> None:
         self._program = program
         self._notes = notes
         self._now = now
@@ -115,7 +115,7 @@ class Noted:
             self._follow(core, reads)
         return core
 
-    def _copy(self, core: Core, around: Surroundings, following: tuple[Any, ...]) -> tuple[Any, ...] | str:
+    def _copy(self, core: Core, around: ModuleVariables, following: tuple[Any, ...]) -> tuple[Any, ...] | str:
         """Return a checkpoint entry from which the node can resume, or a string that explains why none can be made.
 
         After the fields of ``BEGUN``, the entry holds the user's object, whether a save is in progress, the actions
@@ -127,8 +127,8 @@ class Noted:
         if driver is None or not core.saves_repeat:
             return "a program keeps its state to itself"
         try:
-            app = packed_app(core, around)
-        except Uncopyable as error:
+            app = checkpoint_app(core, around)
+        except UncopyableState as error:
             return str(error)
         timers = [[key_of_timer(name), left_s] for name, left_s in driver.timers_left()]
         requests = driver.open_requests()
@@ -154,10 +154,10 @@ class Noted:
 
         def did(actions: list[Action]) -> list[Action]:
             if reads:
-                add((DID, summed(actions, core), tuple(reads[: READS_MAX + 1])))
+                add((DID, checksum_actions(actions, core), tuple(reads[: READS_MAX + 1])))
                 reads.clear()
             elif actions:
-                add((DID, summed(actions, core), ()))
+                add((DID, checksum_actions(actions, core), ()))
             return actions
 
         def on_message(sender: str, data: bytes) -> list[Action]:
@@ -187,8 +187,8 @@ class Noted:
 
         def on_start() -> list[Action]:
             actions = did(started())
-            if isinstance(self._notes, Notes) and core.saves_repeat:
-                around = Surroundings(type(core.app))
+            if isinstance(self._notes, FileInputLog) and core.saves_repeat:
+                around = ModuleVariables(type(core.app))
                 self._notes.copy = lambda following: self._copy(core, around, following)
             return actions
 
@@ -204,11 +204,11 @@ class Noted:
                 delattr(core, name)
 
         self._notes.stopped = unfollow
-        if isinstance(self._notes, Notes):
+        if isinstance(self._notes, FileInputLog):
             self._notes.ended = lambda why: (ENDED, now(), why)
 
 
-def summed(actions: Iterable[Action], core: Core) -> int:
+def checksum_actions(actions: Iterable[Action], core: Core) -> int:
     """Return a checksum of a callback's actions, with which a replay detects that it has diverged.
 
     It covers the messages and their destinations, replies, deliveries, saved values and the number of actions. Printed
@@ -248,7 +248,7 @@ def timer_of(key: str | bytes) -> Hashable:
     return name
 
 
-def _read_through(clocks: Clock, reads: list[Any], notes: Notes | Remembered) -> Clock:
+def _read_through(clocks: Clock, reads: list[Any], notes: FileInputLog | MemoryInputLog) -> Clock:
     """Return a wrapper of ``clocks`` that appends every value that the protocol reads to ``reads``."""
 
     def read(function: Callable[[], Any]) -> Any:

@@ -41,7 +41,7 @@ NODE_BYTES_MAX: Final = 32 * 1024 * 1024
 _put_size: Final = struct.Struct("<Q").pack_into
 
 
-class Notes:
+class FileInputLog:
     """Writes the input log of one incarnation (``life``) of a node to memory-mapped files in the node's ``folder``.
 
     The hook ``copy`` receives the next event and returns the checkpoint entry with which a new file starts, or a string
@@ -161,7 +161,7 @@ class Notes:
         self._memory = None
 
 
-class NodeFile(NamedTuple):
+class InputLogFile(NamedTuple):
     """One file of a node's input log. ``data`` holds either the serialized entries or the whole memory-mapped file."""
 
     node: str
@@ -178,7 +178,7 @@ class NodeFile(NamedTuple):
         return bytes(memory[_HEAD.size : size]) if (magic, version) == (MAGIC, VERSION) else b""
 
 
-def notes_in(root: Path) -> list[NodeFile]:
+def read_input_logs(root: Path) -> list[InputLogFile]:
     """Return the input log files of all nodes of the cluster in ``root``.
 
     The files are memory-mapped, so they stay readable after the cluster removes its directory.
@@ -193,11 +193,11 @@ def notes_in(root: Path) -> list[NodeFile]:
                     memory = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
             except (OSError, ValueError):
                 continue  # the file was just removed, or is still empty
-            files.append(NodeFile(node.name, int(life), int(number), memory))
+            files.append(InputLogFile(node.name, int(life), int(number), memory))
     return files
 
 
-def forget_notes(root: Path) -> None:
+def delete_input_logs(root: Path) -> None:
     """Delete the input logs that an earlier cluster left in ``root``."""
     shutil.rmtree(root / FOLDER, ignore_errors=True)
 

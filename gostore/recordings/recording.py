@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Self
 
 from gostore.core.errors import BadRequest, ConfigError, Corrupt
-from gostore.core.sealed import SealedReader, SealedWriter
+from gostore.core.sealed import RecordFileReader, RecordFileWriter
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.noted import COPY, DID, timer_of
-from gostore.recordings.notes import NodeFile, entries_in
+from gostore.recordings.notes import InputLogFile, entries_in
 
 MAGIC: Final = b"GSRECORD"
 FORMAT_VERSION: Final = 1
@@ -68,7 +68,7 @@ class RecordedStep(NamedTuple):
         return f"{node}: {self.kind}"
 
 
-class Asked(NamedTuple):
+class RecordedRequest(NamedTuple):
     """A client request and its outcome, as recorded in the client history. ``args`` and ``result`` are serialized."""
 
     process: str
@@ -84,7 +84,7 @@ class Asked(NamedTuple):
     returned_s: float | None
 
 
-class Happened(NamedTuple):
+class ExternalEvent(NamedTuple):
     """A journal event that a replay cannot derive from the nodes' inputs: a fault, or a lost or altered message."""
 
     time_s: float
@@ -108,23 +108,23 @@ class Recording:
     nodes: tuple[str, ...]
     sources: dict[str, tuple[str, str]]
     until_s: float
-    asked: tuple[Asked, ...] = ()
-    happened: tuple[Happened, ...] = ()
+    asked: tuple[RecordedRequest, ...] = ()
+    happened: tuple[ExternalEvent, ...] = ()
     ended: dict[str, str] = field(default_factory=dict)
     missing: dict[str, str] = field(default_factory=dict)
     attributes: dict[str, dict[str, str]] = field(default_factory=dict)
     made_with: dict[str, str] = field(default_factory=dict)
-    notes: tuple[NodeFile, ...] = ()
+    notes: tuple[InputLogFile, ...] = ()
 
     def steps(self) -> list[RecordedStep]:
         """Return the inputs of all nodes, merged in an order that respects causality."""
-        files: dict[str, list[NodeFile]] = {}
+        files: dict[str, list[InputLogFile]] = {}
         for file in self.notes:
             files.setdefault(file.node, []).append(file)
         per_node = (self._steps_of(node, files[node]) for node in files)
         return list(heapq.merge(*per_node, key=lambda step: step.time_s))
 
-    def _steps_of(self, node: str, files: Iterable[NodeFile]) -> Iterator[RecordedStep]:
+    def _steps_of(self, node: str, files: Iterable[InputLogFile]) -> Iterator[RecordedStep]:
         latest: RecordedStep | None = None
         following = 0, 0
         """The incarnation and number of the file that would directly continue the previous one."""
@@ -176,13 +176,13 @@ class Recording:
             raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None
 
     @classmethod
-    def _of(cls, facts: Mapping[str, Any], notes: tuple[NodeFile, ...], name: str) -> Self:
+    def _of(cls, facts: Mapping[str, Any], notes: tuple[InputLogFile, ...], name: str) -> Self:
         try:
             return cls(
                 str(facts["protocol"]), str(facts["channels"]), tuple(map(str, facts["nodes"])),
                 {str(node): (str(title), str(text)) for node, (title, text) in facts["sources"].items()},
-                float(facts["until_s"]), tuple(Asked(*one) for one in facts["asked"]),
-                tuple(Happened(*one) for one in facts["happened"]), dict(facts["ended"]), dict(facts["missing"]),
+                float(facts["until_s"]), tuple(RecordedRequest(*one) for one in facts["asked"]),
+                tuple(ExternalEvent(*one) for one in facts["happened"]), dict(facts["ended"]), dict(facts["missing"]),
                 dict(facts["attributes"]), dict(facts["made_with"]), notes,
             )  # fmt: skip
         except (KeyError, TypeError, ValueError, AttributeError) as error:
@@ -199,30 +199,30 @@ class Recording:
         )
 
 
-class RecordingWriter(SealedWriter):
+class RecordingWriter(RecordFileWriter):
     """Writes the input logs of a recording to a file as compressed, checksummed records."""
 
     magic, version = MAGIC, FORMAT_VERSION
 
-    def write(self, notes: Iterable[NodeFile]) -> None:
+    def write(self, notes: Iterable[InputLogFile]) -> None:
         for file in notes:
             self._record(["notes", file.node, file.life, file.number, zlib.compress(file.packed(), 6)])
         self._seal()
 
 
-class RecordingReader(SealedReader):
+class RecordingReader(RecordFileReader):
     """Reads and verifies a recording file: its header, then the input logs."""
 
     magic, version, kind = MAGIC, FORMAT_VERSION, "recording"
     other_version = "open it with the release that made it, or with a later one"
     damaged = "Copy it again, or save the recording once more"
 
-    def notes(self) -> Iterator[NodeFile]:
+    def notes(self) -> Iterator[InputLogFile]:
         while True:
             digest = self._before_next()
             match self._next():
                 case ["notes", str(node), int(life), int(number), bytes(data)]:
-                    yield NodeFile(node, life, number, self._unpacked(data))
+                    yield InputLogFile(node, life, number, self._unpacked(data))
                 case ["end", *end]:
                     self._check_end(end, [digest])
                     return
@@ -240,7 +240,7 @@ class RecordingReader(SealedReader):
         return entries
 
 
-def opened_recording(recording: Recording | str | os.PathLike[str]) -> Recording:
+def as_recording(recording: Recording | str | os.PathLike[str]) -> Recording:
     """Return ``recording`` itself if it is a :class:`Recording`; if it is a path, load the recording from it."""
     if isinstance(recording, Recording):
         return recording

@@ -9,14 +9,14 @@ from typing import Any, Final
 import msgpack
 
 from gostore.recordings.noted import BEGUN, DID, ENDED, MESSAGE, MET, REFUSED, REQUEST, SAVED, TIMER
-from gostore.recordings.notes import NodeFile
+from gostore.recordings.notes import InputLogFile
 
 _LENGTHS: Final = {BEGUN: 7, MESSAGE: 5, TIMER: 3, REQUEST: 6, SAVED: 2, MET: 3, REFUSED: 3, DID: 3, ENDED: 3}
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
 
-class Remembered:
-    """An in-memory input log for a simulated node, used in place of :class:`~gostore.recordings.notes.Notes`.
+class MemoryInputLog:
+    """An in-memory input log for a simulated node, used in place of :class:`~gostore.recordings.notes.FileInputLog`.
 
     ``active`` enables recording. All entries share one flat list. One object per entry would be slow, because Python's
     garbage collector would scan them all, and a simulation adds one or two entries for each callback.
@@ -39,8 +39,8 @@ class Remembered:
             self._values.clear()
             self.stopped()
 
-    def file(self, node: str) -> NodeFile:
+    def file(self, node: str) -> InputLogFile:
         pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack
         values = iter(tuple(self._values))
         entries = ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
-        return NodeFile(node, self.life, 1, b"".join(map(pack, entries)))
+        return InputLogFile(node, self.life, 1, b"".join(map(pack, entries)))

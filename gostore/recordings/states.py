@@ -32,11 +32,11 @@ _CODE: Final = (type, types.FunctionType, types.BuiltinFunctionType, types.Modul
                 staticmethod, types.MemberDescriptorType, types.GetSetDescriptorType)  # fmt: skip
 
 
-class Uncopyable(Exception):
+class UncopyableState(Exception):
     """Raised when a node's state cannot be checkpointed. The message names the offending value."""
 
 
-class Surroundings:
+class ModuleVariables:
     """Tracks the global variables and class attributes of a protocol's module, relative to their values at start."""
 
     def __init__(self, cls: type) -> None:
@@ -75,7 +75,7 @@ class Surroundings:
                 continue
             try:
                 variables.append([owner, name, packer.of(value)])
-            except Uncopyable:
+            except UncopyableState:
                 if not same:  # an object that was there from the start belongs to a library, and is skipped
                     raise
         return variables
@@ -87,23 +87,23 @@ class Surroundings:
             setattr(self.classes[owner], name, value)
 
 
-def packed_app(core: Core, surroundings: Surroundings) -> list[Any]:
-    """Return a checkpoint of the user's object and its module's changed variables. Raises :class:`Uncopyable`."""
+def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
+    """Return a checkpoint of the user's object and its module's changed variables. Raises :class:`UncopyableState`."""
     packer = _Packer(core, surroundings)
     try:
         attributes = vars(core.app)
         for name, value in attributes.items():
             try:
                 packer.of(value)
-            except Uncopyable as error:
-                raise Uncopyable(f"{type(core.app).__name__}.{name} holds {error}") from None
+            except UncopyableState as error:
+                raise UncopyableState(f"{type(core.app).__name__}.{name} holds {error}") from None
         return [packer.of(core.app), surroundings.changed(packer), packer.rows]
     except RecursionError:
-        raise Uncopyable(f"what {type(core.app).__name__} holds is nested too deeply") from None
+        raise UncopyableState(f"what {type(core.app).__name__} holds is nested too deeply") from None
 
 
 class _Packer:
-    def __init__(self, core: Core, surroundings: Surroundings) -> None:
+    def __init__(self, core: Core, surroundings: ModuleVariables) -> None:
         self.rows: list[Any] = []
         self._core = core
         self._classes = surroundings.classes
@@ -116,7 +116,7 @@ class _Packer:
     def of(self, value: Any) -> Any:
         self._values += 1
         if self._values > VALUES_MAX:
-            raise Uncopyable(f"more than {VALUES_MAX:,} values")
+            raise UncopyableState(f"more than {VALUES_MAX:,} values")
         if type(value) in _ATOMS or (type(value) is int and value in _INTS):
             return value
         index = self._indexes.get(id(value))
@@ -142,7 +142,7 @@ class _Packer:
             return self._named(value)
         if self._classes.get(kind.__qualname__) is kind:
             return self._object(value, kind)
-        raise Uncopyable(f"a {kind.__name__}, which cannot be copied")
+        raise UncopyableState(f"a {kind.__name__}, which cannot be copied")
 
     def _container(self, value: Any, kind: Any) -> list[Any] | None:
         if kind in (list, tuple, set, frozenset):
@@ -173,7 +173,7 @@ class _Packer:
             return ["name", name]
         if _FACTORIES.get(name) is value:
             return ["factory", name]
-        raise Uncopyable(f"the function {name}, which cannot be copied")
+        raise UncopyableState(f"the function {name}, which cannot be copied")
 
     def _object(self, value: Any, kind: Any) -> list[Any]:
         if isinstance(value, enum.Enum):
@@ -181,15 +181,15 @@ class _Packer:
         if isinstance(value, tuple):
             return ["named", kind.__qualname__, self._all(value)]
         if isinstance(value, dict | list | set | frozenset | int | float | str | bytes):
-            raise Uncopyable(f"a {kind.__name__}, which cannot be copied, as it is a container of its own kind")
+            raise UncopyableState(f"a {kind.__name__}, which cannot be copied, as it is a container of its own kind")
         state: Any = object.__getstate__(value)
         attributes, slots = state if isinstance(state, tuple) else (state, None)
         fields = (attributes or {}) | (slots or {})
         return ["object", kind.__qualname__, list(fields), self._all(fields.values())]
 
 
-def restored_app(packed: list[Any], core: Core, surroundings: Surroundings, number: Callable[[int], int]) -> Any:
-    """Rebuild the user's object for ``core`` from a checkpoint made by :func:`packed_app`, and return it.
+def restore_app(packed: list[Any], core: Core, surroundings: ModuleVariables, number: Callable[[int], int]) -> Any:
+    """Rebuild the user's object for ``core`` from a checkpoint made by :func:`checkpoint_app`, and return it.
 
     The module's global variables and class attributes are restored too. ``number`` maps a recorded request number to
     its number in this run. Raises :class:`Corrupt`.
@@ -207,7 +207,9 @@ def restored_app(packed: list[Any], core: Core, surroundings: Surroundings, numb
 
 
 class _StateReader:
-    def __init__(self, rows: list[Any], core: Core, surroundings: Surroundings, number: Callable[[int], int]) -> None:
+    def __init__(
+        self, rows: list[Any], core: Core, surroundings: ModuleVariables, number: Callable[[int], int]
+    ) -> None:
         self._rows, self._core, self._number = rows, core, number
         self._surroundings = surroundings
         self._restored: dict[int, Any] = {}

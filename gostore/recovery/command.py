@@ -58,7 +58,7 @@ def run(
             raise ConfigError(f"{path}: holds no data of a node; if {name} is permanently lost, pass --lost {name}")
 
     async def recover() -> dict[str, Any]:
-        async with offline.stopped_nodes(nodes, storage) as (envs, wals):
+        async with offline.open_stopped_nodes(nodes, storage) as (envs, wals):
             plan = await offline.examine(envs, wals, tuple(dict.fromkeys(lost)), cluster=cluster, secret=secret)
             await _refuse_the_living(plan, cluster, secret)
             _tell(plan, say)

@@ -34,7 +34,7 @@ ANCHOR: Final = "anchor"
 PLACE: Final = "place"
 """Name of the file in a node's data directory that records the anchor file's inode number, ctime and generation."""
 
-Place = list[int]
+AnchorIdentity = list[int]
 """The identity of an anchor file: ``[inode number, ctime in ns, inode generation]``, with generation 0 if unknown.
 
 Earlier releases wrote only the first two.
@@ -44,7 +44,7 @@ _GET_GENERATION: Final = 0x80087601
 """The request number of Linux's ``FS_IOC_GETVERSION`` ioctl on 64-bit machines, which reads an inode's generation."""
 
 
-def place_of(root: Path) -> Place:
+def read_anchor_identity(root: Path) -> AnchorIdentity:
     """Return the inode number, ctime and generation of the anchor file in ``root``, creating the file if necessary."""
     anchor = root / ANCHOR
     try:
@@ -77,7 +77,7 @@ def is_copy(root: Path, known: object) -> bool:
     """
     if not (isinstance(known, list) and len(known) in (2, 3)):
         return False
-    inode, changed_ns, generation = place_of(root)
+    inode, changed_ns, generation = read_anchor_identity(root)
     before = known[2] if len(known) == 3 else 0
     same_file = inode == known[0] and (generation == before or 0 in (generation, before))
     return not same_file and changed_ns != known[1]
@@ -98,7 +98,7 @@ def refuse_copy(root: Path) -> None:
             "never run again, or all nodes were restored from backups that were made while the whole cluster was "
             f"stopped, delete {file} and start the node again"
         )
-    if known != (identity := place_of(root)):
+    if known != (identity := read_anchor_identity(root)):
         # Also rewrite the record if only the inode or only the ctime has changed: the other may change next.
         _write_durably(file, json.dumps(identity))
 

@@ -35,7 +35,7 @@ def has_left(data_dir: Path) -> bool:
     return (data_dir / LEFT).exists()
 
 
-def how_to_return(name: str) -> str:
+def format_rejoin_advice(name: str) -> str:
     """Return the message that tells the operator how a removed node can join its cluster again."""
     return f"{name} was removed from its cluster. To let it join again, start it with an empty data directory"
 
@@ -43,7 +43,7 @@ def how_to_return(name: str) -> str:
 def refuse_removed(name: str, data_dir: Path) -> None:
     """Raise :class:`ConfigError` if ``data_dir`` belongs to a node that was removed from its cluster."""
     if has_left(data_dir):
-        raise ConfigError(f"data_dir = {str(data_dir)!r}: {how_to_return(name)}")
+        raise ConfigError(f"data_dir = {str(data_dir)!r}: {format_rejoin_advice(name)}")
 
 
 def set_aside(data_dir: Path) -> Path | None:

@@ -37,8 +37,8 @@ from gostore.consensus.pieces import fragments
 from gostore.consensus.ready import HardState
 from gostore.core.errors import ConfigError, Corrupt, NotSupported
 from gostore.env import Env
-from gostore.recovery.offline import stopped_nodes
-from gostore.services.cls.history import mark_of_disk
+from gostore.recovery.offline import open_stopped_nodes
+from gostore.services.cls.history import read_disk_id
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.db.service import FORMER_GROUPS, holds
 from gostore.storage import Wal
@@ -55,7 +55,7 @@ _INDEX: Final = struct.Struct("<Q")
 _ENTRY: Final = struct.Struct("<QB")
 
 
-class FormerLog:
+class LegacyShardLog:
     """One node's log of a shard in the legacy ``primary_backup`` format: a snapshot up to ``start``, and later entries.
 
     ``members`` lists the members of its latest configuration, and ``version`` is that configuration's
@@ -119,7 +119,7 @@ async def convert(places: Mapping[str, Path], storage: StorageConfig) -> int:
     a required directory is missing.
     """
     used = {name: path for name, path in places.items() if (path / "wal").is_dir()}
-    async with stopped_nodes(used, storage) as (envs, wals):
+    async with open_stopped_nodes(used, storage) as (envs, wals):
         groups = [group for group in FORMER_GROUPS if any(holds(wal, group) for wal in wals.values())]
         for group in groups:
             await _convert(group, envs.values(), wals)
@@ -128,7 +128,7 @@ async def convert(places: Mapping[str, Path], storage: StorageConfig) -> int:
 
 async def _convert(group: int, envs: Iterable[Env], wals: Mapping[str, Wal]) -> None:
     shard = group - FORMER_GROUPS.start
-    logs = {name: FormerLog(wal, group) for name, wal in wals.items() if holds(wal, group)}
+    logs = {name: LegacyShardLog(wal, group) for name, wal in wals.items() if holds(wal, group)}
     members = max(logs.values(), key=lambda log: log.version).members
     needed = len(members) // 2 + 1
     if members and sum(name in wals for name in members) < needed:
@@ -141,7 +141,7 @@ async def _convert(group: int, envs: Iterable[Env], wals: Mapping[str, Wal]) -> 
         if journal.empty:
             journal.found(NOBODY)  # mark the group as created, so that no other node bootstraps it
         if env.name == best:
-            await _write(journal, wals[best], logs[best], Configuration((replica_of(best, mark_of_disk(env)),)))
+            await _write(journal, wals[best], logs[best], Configuration((replica_of(best, read_disk_id(env)),)))
         await wals[env.name].sync()
     # Delete the chosen node's legacy log last: until then, a rerun after an interruption makes the same choice.
     for name in sorted(logs, key=lambda name: name == best):
@@ -149,7 +149,7 @@ async def _convert(group: int, envs: Iterable[Env], wals: Mapping[str, Wal]) -> 
         await wals[name].sync()
 
 
-async def _write(journal: ReplicaJournal, wal: Wal, log: FormerLog, only: Configuration) -> None:
+async def _write(journal: ReplicaJournal, wal: Wal, log: LegacyShardLog, only: Configuration) -> None:
     journal.write_hard(HardState(log.last.term, None, 0))
     journal.begin_installation(log.start, only)
     for part in fragments(log.pieces):

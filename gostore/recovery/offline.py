@@ -44,8 +44,8 @@ from gostore.env import Env, real_env
 from gostore.recovery import fence
 from gostore.recovery.owner import other_owner
 from gostore.services.cls import masters
-from gostore.services.cls.history import History, mark_of_disk
-from gostore.services.cls.machine import Machine
+from gostore.services.cls.history import MembershipLog, read_disk_id
+from gostore.services.cls.machine import MembershipMachine
 from gostore.services.cls.state import MASTERS_GROUP
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.db.service import FORMER_GROUPS, LOGS_FROM, holds
@@ -56,7 +56,7 @@ TERMS_JUMP: Final = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class SurvivorState:
     """The Raft state of one surviving replica of one group, as read from its log.
 
     ``replica`` is its name in the group (see :func:`gostore.cluster.replica_of`). ``configuration`` is ``NOBODY`` if
@@ -75,7 +75,7 @@ class Standing:
 
 
 @dataclass(frozen=True, slots=True)
-class Repair:
+class GroupRepair:
     """The planned recovery of one group that has lost its majority: ``survivor`` becomes its only voter.
 
     ``survivor`` is None if no surviving node has data of the group. ``voters`` lists all previous voters, and ``lost``
@@ -113,18 +113,18 @@ class Plan:
     view: View
     survivors: tuple[str, ...]
     lost: tuple[str, ...]
-    repairs: tuple[Repair, ...]
+    repairs: tuple[GroupRepair, ...]
     healthy: tuple[str, ...]
     interrupted: str | None
 
     @property
-    def empty(self) -> tuple[Repair, ...]:
+    def empty(self) -> tuple[GroupRepair, ...]:
         """The repairs of shards of which no surviving node has any data."""
         return tuple(repair for repair in self.repairs if repair.survivor is None and repair.number != MASTERS_GROUP)
 
 
 @asynccontextmanager
-async def opened(envs: Iterable[Env], storage: StorageConfig) -> AsyncIterator[dict[str, Wal]]:
+async def open_stopped_logs(envs: Iterable[Env], storage: StorageConfig) -> AsyncIterator[dict[str, Wal]]:
     """Open the write-ahead logs of stopped nodes, yield them by node name, and close them on exit.
 
     Raises ``ConfigError`` if a directory has no log, and the errors of :meth:`Wal.open`.
@@ -142,7 +142,7 @@ async def opened(envs: Iterable[Env], storage: StorageConfig) -> AsyncIterator[d
 
 
 @asynccontextmanager
-async def stopped_nodes(
+async def open_stopped_nodes(
     places: Mapping[str, Path], storage: StorageConfig
 ) -> AsyncIterator[tuple[dict[str, Env], dict[str, Wal]]]:
     """Open the data directories of stopped nodes, and yield their environments and logs by node name.
@@ -154,7 +154,7 @@ async def stopped_nodes(
     try:
         for name, path in places.items():
             envs[name] = real_env(name, path)
-        async with opened(envs.values(), storage) as wals:
+        async with open_stopped_logs(envs.values(), storage) as wals:
             yield envs, wals
     finally:
         for env in envs.values():
@@ -179,7 +179,7 @@ async def examine(
     for name in wals:
         if name not in view.members:
             raise BadRequest(f"{name} was never a member; there were {', '.join(view.members)}")
-        if owner := other_owner(view, name, mark_of_disk(envs[name])):
+        if owner := other_owner(view, name, read_disk_id(envs[name])):
             raise BadRequest(f"the data directory given for {name} is that of {owner.name}: name it {owner.name}")
     _refuse_other_policies(wals, len(view.founders))
     members = tuple(name for name, member in view.members.items() if member.state is not NodeState.LEFT)
@@ -253,7 +253,7 @@ def _refuse_other_policies(wals: Mapping[str, Wal], shards: int) -> None:
 
 
 def _replica(env: Env) -> str:
-    return replica_of(env.name, mark_of_disk(env))
+    return replica_of(env.name, read_disk_id(env))
 
 
 def _groups(view: View) -> list[tuple[int, str, tuple[str, ...]]]:
@@ -264,7 +264,7 @@ def _groups(view: View) -> list[tuple[int, str, tuple[str, ...]]]:
     ]
 
 
-def _standing(replica: str, wal: Wal, number: int, founders: tuple[str, ...]) -> Standing | None:
+def _standing(replica: str, wal: Wal, number: int, founders: tuple[str, ...]) -> SurvivorState | None:
     """Read a replica's Raft state for the group ``number`` from its log.
 
     Returns None if the node has no records of the group and is not one of its initial members.
@@ -272,13 +272,13 @@ def _standing(replica: str, wal: Wal, number: int, founders: tuple[str, ...]) ->
     if not wal.last_index(number):
         # An initial member without records has not started the group yet. A member that joined later became a voter
         # only after it had records of the group, so it must have lost them.
-        return Standing(replica, 0, ORIGIN, NOBODY, votes=True) if replica in founders else None
+        return SurvivorState(replica, 0, ORIGIN, NOBODY, votes=True) if replica in founders else None
     journal = ReplicaJournal(wal, number)
     restored = journal.restored()
     last = Point(restored.last, restored.runs[-1][1] if restored.runs else restored.start.term)
     configuration = restored.configurations[-1][1] if restored.configurations else restored.configuration
     votes = _age(last) >= _age(journal.tomb)
-    return Standing(replica, max(restored.hard_state.term, last.term), last, configuration, votes)
+    return SurvivorState(replica, max(restored.hard_state.term, last.term), last, configuration, votes)
 
 
 def _age(point: Point) -> tuple[int, int]:
@@ -291,10 +291,10 @@ def _judge(
     group: str,
     founders: tuple[str, ...],
     members: tuple[str, ...],
-    standings: Sequence[Standing],
+    standings: Sequence[SurvivorState],
     survivors: tuple[str, ...],
     lost: tuple[str, ...],
-) -> Repair | None:
+) -> GroupRepair | None:
     """Plan the repair of one group, or return None if a majority of its voters survives.
 
     ``members`` lists the members of the cluster. Raises ``BadRequest`` if a relevant node is neither a survivor nor
@@ -319,15 +319,15 @@ def _judge(
     if configuration.won({one.replica: True for one in standings if one.votes or one is best}):
         return None
     if best is None:
-        return Repair(number, group, None, (), (), ORIGIN, term)
+        return GroupRepair(number, group, None, (), (), ORIGIN, term)
     gone = tuple(name for name in nodes if name in lost)
-    return Repair(number, group, node_of(best.replica), nodes, gone, best.last, term)
+    return GroupRepair(number, group, node_of(best.replica), nodes, gone, best.last, term)
 
 
-def _begin_masters(journal: ReplicaJournal, repair: Repair, only: Configuration, view: View) -> None:
+def _begin_masters(journal: ReplicaJournal, repair: GroupRepair, only: Configuration, view: View) -> None:
     """Replace the masters' log with a snapshot of ``view``, as if a leader had sent that snapshot."""
     journal.begin_installation(Point(journal.last + 1, repair.term), only)
-    machine = Machine(view, lambda event, view: None)
+    machine = MembershipMachine(view, lambda event, view: None)
     for part in fragments(machine.snapshot()):
         journal.add_part(part)
     journal.end_installation()
@@ -340,7 +340,7 @@ def _newest_view(wals: Mapping[str, Wal], cluster: str) -> View:
     Raises ``BadRequest`` if the nodes never belonged to a complete cluster, or belong to another cluster.
     """
     cache = RingCache()
-    views = [view for wal in wals.values() if (view := History(wal).load(cache)) is not None]
+    views = [view for wal in wals.values() if (view := MembershipLog(wal).load(cache)) is not None]
     logs = [ReplicaJournal(wal, MASTERS_GROUP) for wal in wals.values() if wal.last_index(MASTERS_GROUP)]
     views += [_view_of_masters(journal, cluster, cache) for journal in logs]
     # For equal epochs, prefer a view that a node installed, because it was committed. max() returns the first maximum.
@@ -353,7 +353,7 @@ def _newest_view(wals: Mapping[str, Wal], cluster: str) -> View:
 
 
 def _view_of_masters(journal: ReplicaJournal, cluster: str, cache: RingCache) -> View:
-    machine = Machine(View(cluster, 0, {}, {}, cache=cache), lambda event, view: None)
+    machine = MembershipMachine(View(cluster, 0, {}, {}, cache=cache), lambda event, view: None)
     if state := journal.take_state():
         machine.restore(state)
     for entry in journal.standing():

@@ -12,7 +12,7 @@ from gostore.cluster import Member, NodeState, View
 from gostore.core.errors import ConfigError
 from gostore.env import Env
 from gostore.recovery.departure import LEFT
-from gostore.services.cls.history import mark_of_disk
+from gostore.services.cls.history import read_disk_id
 
 
 def other_owner(view: View | None, name: str, mark: str) -> Member | None:
@@ -34,7 +34,7 @@ def refuse_other_owner(env: Env, saved: View | None, data_dir: str) -> None:
     The directory of a node that has permanently left is accepted, because that node handed over its data first.
     ``saved`` is the last view stored in the directory, in which such a node still appears as leaving.
     """
-    owner = other_owner(saved, env.name, mark_of_disk(env))
+    owner = other_owner(saved, env.name, read_disk_id(env))
     if owner is not None and owner.state is not NodeState.LEFT and not env.disk.exists(LEFT):
         raise ConfigError(
             f"data_dir = {data_dir!r}: holds the data of {owner.name}, not of {env.name}. Start it as {owner.name}, or "

@@ -85,12 +85,14 @@ def simulate(
 
     refuse_cluster()
     from gostore.config import refuse_misspelled
-    from gostore.core.arguments import own_number
-    from gostore.sim.base import Options
+    from gostore.core.arguments import from_numpy_scalar
+    from gostore.sim.base import SimOptions
 
     refuse_misspelled(simulate, settings)
-    nodes, seed = own_number(nodes), own_number(seed)
-    options = Options(seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed)
+    nodes, seed = from_numpy_scalar(nodes), from_numpy_scalar(seed)
+    options = SimOptions(
+        seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed
+    )
     if protocol is None:
         from gostore.services.user.declare import as_policies
         from gostore.sim.cluster import SimCluster
@@ -117,12 +119,12 @@ def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type]
     """
     from gostore.core.errors import PolicyError
     from gostore.services.user.declare import as_policies
-    from gostore.services.user.service import class_named
+    from gostore.services.user.service import import_service_class
     from gostore.testbed.policies import checked_policy
 
     imported: list[str] = []
     for name in names:
-        extended, _ = as_policies([*own.values(), class_named(name)])
+        extended, _ = as_policies([*own.values(), import_service_class(name)])
         try:
             checked_policy(*[*extended.items()][-1])
             own = extended

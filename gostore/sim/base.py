@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
-from gostore.sim.errors import where
+from gostore.sim.errors import seed_time_suffix
 from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
 from gostore.sim.runner import SimRunner
@@ -20,7 +20,7 @@ from gostore.testbed.base import Cluster, check_number
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class SimOptions:
     """Simulation settings that do not depend on the code the nodes run. See :func:`gostore.sim.simulate`."""
 
     seed: int | str = 0
@@ -46,10 +46,10 @@ class Options:
         return world
 
 
-class HasLife(Protocol):
+class ProcessRecord(Protocol):
     """The interface of a cluster's record of one node: ``life`` is the state of the node's process."""
 
-    life: Life
+    life: ProcessState
 
 
 class SimulatedCluster(Cluster):
@@ -60,23 +60,23 @@ class SimulatedCluster(Cluster):
 
     world = "simulation"
 
-    def __init__(self, options: Options, world: World, runner: SimRunner) -> None:
+    def __init__(self, options: SimOptions, world: World, runner: SimRunner) -> None:
         super().__init__(options.name, runner)
         self.sim = world
         self._sim_runner = runner
         self.start_timeout_s = options.timeout_s
         scheduler = self.sim.scheduler
-        self.nodes.where = lambda: where(scheduler.seed, scheduler.now)
+        self.nodes.where = lambda: seed_time_suffix(scheduler.seed, scheduler.now)
 
     @abstractmethod
-    def _of(self, name: str) -> HasLife:
+    def _of(self, name: str) -> ProcessRecord:
         """Return this cluster's record of the node ``name``."""
 
     @property
     def seed(self) -> int | str:
         return self.sim.seed
 
-    def life_of(self, name: str) -> Life:
+    def life_of(self, name: str) -> ProcessState:
         return self._of(name).life
 
     def pid_of(self, name: str) -> int | None:
@@ -101,9 +101,9 @@ class SimulatedCluster(Cluster):
         match word:
             case "kill" | "power_cut" if not life.alive:
                 problem = "does not run"
-            case "pause" if life is not Life.RUNNING:
+            case "pause" if life is not ProcessState.RUNNING:
                 problem = "cannot be paused"
-            case "resume" if life is not Life.PAUSED:
+            case "resume" if life is not ProcessState.PAUSED:
                 problem = "is not paused"
             case _:
                 return
@@ -111,22 +111,22 @@ class SimulatedCluster(Cluster):
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         """Kill the node's running process. With ``power``, also cut the power of its machine."""
-        self._of(name).life = Life.KILLED
+        self._of(name).life = ProcessState.KILLED
         if power:
             self.sim.power_cut(name)
         else:
             self.sim.crash(name)
 
     def _pause_node(self, name: str) -> None:
-        self._of(name).life = Life.PAUSED
+        self._of(name).life = ProcessState.PAUSED
         self.sim.pause(name)
 
     def _resume_node(self, name: str) -> None:
-        self._of(name).life = Life.RUNNING
+        self._of(name).life = ProcessState.RUNNING
         self.sim.resume(name)
 
 
-def weakly(method: Callable[..., None]) -> Callable[..., None]:
+def weak_method_callback(method: Callable[..., None]) -> Callable[..., None]:
     """Wrap a bound method in a callback that holds its object weakly and does nothing once the object is freed.
 
     This keeps the callbacks of a simulation from keeping their cluster alive.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gostore.core.stamps import DRIFT_MS_MAX, LOGICAL_BITS, NodeStamps
+from gostore.core.stamps import DRIFT_MS_MAX, LOGICAL_BITS, NodeHybridClock
 from gostore.sim.scheduler import EPOCH_S, Scheduler
 
 _AHEAD = DRIFT_MS_MAX + 1 << LOGICAL_BITS
@@ -53,8 +53,8 @@ class SimClock:
         self._rate = rate
 
 
-class SimStamps(NodeStamps):
-    """The hybrid logical clock of a simulated node: :class:`NodeStamps` with the wall clock inlined for speed.
+class SimStamps(NodeHybridClock):
+    """The hybrid logical clock of a simulated node: :class:`NodeHybridClock` with the wall clock inlined for speed.
 
     Speed matters because every simulated message takes two timestamps.
     """

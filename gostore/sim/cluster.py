@@ -17,14 +17,14 @@ from typing import Any, Final
 import msgpack
 
 from gostore.client.connection import Connection
-from gostore.client.nodes import Life, NodeHandle
+from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event
 from gostore.node import Node
-from gostore.sim.base import Options, SimulatedCluster, weakly
-from gostore.sim.copies import Copies
+from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
+from gostore.sim.copies import ClusterCopies
 from gostore.sim.disks import can_spare
 from gostore.sim.faults import SimFaults
 from gostore.sim.packets import SharedCodec
@@ -69,7 +69,7 @@ class Machine:
     def __init__(self, name: str, settings: Mapping[str, Any], configure: Callable[[Machine], NodeConfig]) -> None:
         self.name = name
         self.settings = dict(settings)
-        self.life = Life.STOPPED
+        self.life = ProcessState.STOPPED
         self.why = ""
         self.join: tuple[str, ...] = ()
         self.new = False
@@ -101,7 +101,7 @@ class Machine:
         app = self.app = Node(self._configure(self), node.env)
         node.loop.hold(app)  # keep it alive after a crash, when the next process replaces ``self.app``
         await app.start()
-        self.life = Life.RUNNING
+        self.life = ProcessState.RUNNING
         self.started.set()
         await app.wait_ended()
         await app.finish()
@@ -109,7 +109,7 @@ class Machine:
         self._exit(node, f"ended with status {app.status}")
 
     def _exit(self, node: SimNode, why: str) -> None:
-        self.life, self.why = Life.CRASHED, why
+        self.life, self.why = ProcessState.CRASHED, why
         self.started.set()
         self.on_exit(self.name, why)
         node.stop_process()
@@ -122,7 +122,7 @@ class SimCluster(SimulatedCluster, Testbed):
     heard = frozenset({"member", "policy_failed", "policy_installed"})
 
     def __init__(
-        self, nodes: int, options: Options, policies: Mapping[str, type], settings: Mapping[str, Any] | None = None
+        self, nodes: int, options: SimOptions, policies: Mapping[str, type], settings: Mapping[str, Any] | None = None
     ) -> None:
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
             raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
@@ -141,7 +141,7 @@ class SimCluster(SimulatedCluster, Testbed):
             self._settings["policies"] = checked_policies(policies)
         self._codec = partial(SharedCodec, encrypts=options.hashed)
         self._machines: dict[str, Machine] = {}
-        self._copies = Copies(self.sim)
+        self._copies = ClusterCopies(self.sim)
         self.faults = SimFaults(self)
         for number in range(1, nodes + 1):
             self._add_machine(f"n{number}", {})
@@ -199,10 +199,10 @@ class SimCluster(SimulatedCluster, Testbed):
 
     def _power_on(self, machine: Machine, join: tuple[str, ...], *, new: bool = False) -> None:
         machine.join, machine.new = join, new
-        machine.life = Life.STARTING
+        machine.life = ProcessState.STARTING
         machine.started.clear()
-        machine.on_start = weakly(self._on_start)
-        machine.on_exit = weakly(self._on_exit)
+        machine.on_start = weak_method_callback(self._on_start)
+        machine.on_exit = weak_method_callback(self._on_exit)
         if machine.name in self.sim.nodes:
             self.sim.node(machine.name).main = machine.main  # a removed node may have had the name before
             node = self.sim.restart(machine.name)
@@ -221,13 +221,13 @@ class SimCluster(SimulatedCluster, Testbed):
         except TimeoutError:
             end = self._log_end(machine.name)
             raise Timeout(f"{machine.name} does not answer {self.start_timeout_s:g} s after its start{end}") from None
-        if machine.life is Life.CRASHED:
+        if machine.life is ProcessState.CRASHED:
             raise ConfigError(f"{machine.name} {machine.why}{self._log_end(machine.name)}")
 
     async def _shut_down(self) -> None:
         for machine in self._machines.values():
             if machine.life.alive:
-                machine.life = Life.STOPPED
+                machine.life = ProcessState.STOPPED
         self._connection = None
         # All nodes have stopped. Close the simulation when its current step is over.
         self._sim_runner.over = True
@@ -270,7 +270,7 @@ class SimCluster(SimulatedCluster, Testbed):
         for name, machine in self._machines.items():
             if not machine.life.answers:
                 continue
-            if machine.app is None or machine.life is Life.STARTING:
+            if machine.app is None or machine.life is ProcessState.STARTING:
                 answers[name] = Unavailable(f"{name} is starting")
                 continue
             answer: dict[str, Any] = _call_admin(machine.app, function)
@@ -328,7 +328,7 @@ class SimCluster(SimulatedCluster, Testbed):
 
     def why_ended(self, name: str) -> str:
         machine = self._machines[name]
-        return machine.why if machine.life is Life.CRASHED else f"is {machine.life}"
+        return machine.why if machine.life is ProcessState.CRASHED else f"is {machine.life}"
 
     def rest_url_of(self, name: str) -> str | None:
         machine = self._machines[name]
@@ -367,7 +367,7 @@ class SimCluster(SimulatedCluster, Testbed):
             node = self.sim.nodes.get(name)
             if node is None:
                 continue
-            serving = machine.app is not None and machine.life.alive and machine.life is not Life.STARTING
+            serving = machine.app is not None and machine.life.alive and machine.life is not ProcessState.STARTING
             states[name] = {
                 "life": str(machine.life),
                 "incarnation": node.incarnation,

@@ -20,7 +20,7 @@ def _os_error(number: int, what: str) -> OSError:
     return OSError(number, f"{os.strerror(number)}: {what}")
 
 
-class _Attempt:
+class _ConnectAttempt:
     """The state of one connection attempt: its addresses, its start time and its current retry delay."""
 
     __slots__ = ("future", "given_up", "near", "retry_s", "since", "target")
@@ -34,7 +34,7 @@ class _Attempt:
         self.given_up = False
 
 
-class Streams:
+class TcpConnector:
     """Opens simulated TCP connections and listening sockets for all hosts of a network."""
 
     def __init__(self, net: Network) -> None:
@@ -116,7 +116,7 @@ class Streams:
         address = self._net.resolve(source, host or LOOPBACK)
         own = LOOPBACK if address.startswith("127.") else source.address
         near = (own, local[1] if local is not None and local[1] else source.free_port(socket.SOCK_STREAM))
-        attempt = _Attempt(loop.create_future(), near, (address, port), self._net.scheduler.now)
+        attempt = _ConnectAttempt(loop.create_future(), near, (address, port), self._net.scheduler.now)
         attempt.retry_s = self._net.config.connect_retry_s
         self._send_syn((loop, attempt))
         try:
@@ -126,7 +126,7 @@ class Streams:
             raise
         return stream
 
-    def _send_syn(self, item: tuple[SimLoop, _Attempt]) -> None:
+    def _send_syn(self, item: tuple[SimLoop, _ConnectAttempt]) -> None:
         loop, attempt = item
         if attempt.given_up or loop.dead:
             return
@@ -144,12 +144,12 @@ class Streams:
         else:
             self._retry(loop, attempt)
 
-    def _retry(self, loop: SimLoop, attempt: _Attempt) -> None:
+    def _retry(self, loop: SimLoop, attempt: _ConnectAttempt) -> None:
         """Schedule a retransmission of an unanswered SYN, with exponential backoff."""
         self._net.scheduler.after(attempt.retry_s, self._send_syn, (loop, attempt))
         attempt.retry_s *= 2
 
-    def _syn_arrives(self, item: tuple[SimLoop, _Attempt, Host]) -> None:
+    def _syn_arrives(self, item: tuple[SimLoop, _ConnectAttempt, Host]) -> None:
         loop, attempt, host = item
         if attempt.given_up or loop.dead:
             return
@@ -181,12 +181,12 @@ def _lost(probability: float, host: Host) -> bool:
     return probability > 0 and host.rng.random() < probability
 
 
-def _refused(item: tuple[SimLoop, _Attempt, OSError]) -> None:
+def _refused(item: tuple[SimLoop, _ConnectAttempt, OSError]) -> None:
     loop, attempt, error = item
     _settle(loop, attempt, error=error)
 
 
-def _established(item: tuple[SimLoop, _Attempt, SimStream]) -> None:
+def _established(item: tuple[SimLoop, _ConnectAttempt, SimStream]) -> None:
     loop, attempt, stream = item
     if attempt.given_up:
         stream.abort()
@@ -194,11 +194,13 @@ def _established(item: tuple[SimLoop, _Attempt, SimStream]) -> None:
         _settle(loop, attempt, stream=stream)
 
 
-def _settle(loop: SimLoop, attempt: _Attempt, *, stream: SimStream | None = None, error: OSError | None = None) -> None:
+def _settle(
+    loop: SimLoop, attempt: _ConnectAttempt, *, stream: SimStream | None = None, error: OSError | None = None
+) -> None:
     loop.post(SimHandle((_set_outcome, attempt, stream, error), copy_context()))
 
 
-def _set_outcome(attempt: _Attempt, stream: SimStream | None, error: OSError | None) -> None:
+def _set_outcome(attempt: _ConnectAttempt, stream: SimStream | None, error: OSError | None) -> None:
     future = attempt.future
     if future.done():
         if stream is not None:

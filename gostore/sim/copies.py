@@ -26,7 +26,7 @@ def secret_of_copy(secret: str) -> str:
     return hashlib.sha256(f"copy of {secret}".encode()).hexdigest()[:32]
 
 
-class Copies:
+class ClusterCopies:
     """Starts and stops copies of one simulated cluster. At most one copy runs at a time."""
 
     def __init__(self, world: World) -> None:

@@ -42,7 +42,7 @@ SECTOR_SIZE_BYTES: Final = 512
 _Change = TypeVar("_Change")
 
 
-class _Pending(Generic[_Change]):
+class _PendingChanges(Generic[_Change]):
     """The ordered list of changes to one file or directory that have not reached stable storage yet.
 
     Changes are numbered, so that a sync persists exactly those made before its call, even if other syncs run
@@ -79,7 +79,7 @@ class _Inode:
     def __init__(self) -> None:
         self.cached = bytearray()
         self.durable = bytearray()
-        self.pending: _Pending[_Write] = _Pending()
+        self.pending: _PendingChanges[_Write] = _PendingChanges()
 
     def write(self, data: bytes) -> int:
         offset = len(self.cached)
@@ -103,7 +103,7 @@ class _Directory:
     def __init__(self) -> None:
         self.cached: dict[str, _Node] = {}
         self.durable: dict[str, _Node] = {}
-        self.pending: _Pending[_Names] = _Pending()
+        self.pending: _PendingChanges[_Names] = _PendingChanges()
 
     def change(self, change: _Names) -> None:
         _apply_names(self.cached, change)
@@ -426,7 +426,7 @@ class SimDisk:
         if changes:
             rng = self._rng
             # All, nothing and a prefix are the common outcomes; a mixture exposes bugs in a log's recovery.
-            survives = (_everything, _nothing, _Prefix(changes, rng), _Mixture(rng))[rng.randrange(4)]
+            survives = (_everything, _nothing, _PrefixSurvival(changes, rng), _MixedSurvival(rng))[rng.randrange(4)]
             for offset, data in changes:
                 if data is None:
                     if survives(offset, 1) > 0:
@@ -530,7 +530,7 @@ def _nothing(_: int, size: int) -> int:
     return 0
 
 
-class _Prefix:
+class _PrefixSurvival:
     """The survival rule that keeps the unsynced bytes before a random offset in the file and loses the rest."""
 
     def __init__(self, changes: list[_Write], rng: Rng) -> None:
@@ -542,7 +542,7 @@ class _Prefix:
         return max(0, min(size, self._cutoff - offset))
 
 
-class _Mixture:
+class _MixedSurvival:
     """The survival rule that independently loses, keeps or tears each unsynced fragment."""
 
     def __init__(self, rng: Rng) -> None:

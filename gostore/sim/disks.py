@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from gostore.cluster import replica_of
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.group import Group
-from gostore.services.cls.history import mark_of_disk
+from gostore.services.cls.history import read_disk_id
 
 if TYPE_CHECKING:
     from gostore.node import Node
@@ -32,7 +32,7 @@ def can_spare(name: str, apps: Mapping[str, Node], nodes: Mapping[str, SimNode])
     others = (intact_chunks(nodes[other].disk) for other in apps if other != name)
     if not intact_chunks(nodes[name].disk) <= set().union(*others):
         return False
-    survivors = [replica_of(other, mark_of_disk(nodes[other].env)) for other in apps if other != name]
+    survivors = [replica_of(other, read_disk_id(nodes[other].env)) for other in apps if other != name]
     groups: dict[int, list[Group]] = {}
     for app in apps.values():
         for number, group in app.groups.opened.items():

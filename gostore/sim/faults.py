@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from gostore.core.errors import BadRequest
 from gostore.faults import NO_FAULT, Faults, Link, LinkFault, UnknownFault
-from gostore.sim.errors import locate
+from gostore.sim.errors import add_seed_and_time
 from gostore.sim.links import Link as SimLink
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ class SimFaults(Faults):
         self._cluster = cluster
 
     def _explain(self, error: UnknownFault) -> UnknownFault:
-        locate(error, self._cluster.sim.seed, self._cluster.sim.now)
+        add_seed_and_time(error, self._cluster.sim.seed, self._cluster.sim.now)
         return error
 
     def _check(self, word: str, name: str) -> None:

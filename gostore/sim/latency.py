@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any, Final
 
-from gostore.core.arguments import names_taken, own_number
+from gostore.core.arguments import accepted_arguments, from_numpy_scalar
 from gostore.core.errors import BadRequest, ConfigError
 
 Draw = Callable[[Random, str, str, Callable[[], Any]], float]
@@ -43,7 +43,7 @@ def latency_of(given: Any) -> Draw:
 
 
 def _sampler(given: Any, where: str) -> Draw:
-    given = own_number(given)
+    given = from_numpy_scalar(given)
     if isinstance(given, int | float) and not isinstance(given, bool):
         seconds = _checked(given, where)
         return lambda rng, sender, receiver, message: seconds
@@ -59,7 +59,7 @@ def _sampler(given: Any, where: str) -> Draw:
     if not callable(given):
         raise ConfigError(f"{where} = {given!r:.80}: {EXPECTED}")
     try:
-        names = names_taken(given, ARGUMENTS, where)
+        names = accepted_arguments(given, ARGUMENTS, where)
     except BadRequest as error:
         raise ConfigError(error.message) from None
     function: Callable[..., Any] = given

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from statistics import NormalDist
 
-from gostore.core.link_fault import NO_FAULT, LinkFault, either
+from gostore.core.link_fault import NO_FAULT, LinkFault, probability_of_either
 
 # The number of precomputed quantiles of the latency distribution. Sampling from this table costs a tenth of generating
 # a log-normal variate. Its largest entry is the 1 - 1/2048 quantile, which bounds the latency without faults.
@@ -72,9 +72,9 @@ class Link:
             self,
             delay_s=self.delay_s + fault.delay_s,
             jitter_s=self.jitter_s + fault.jitter_s,
-            loss=either(self.loss, fault.drop),
-            duplicate=either(self.duplicate, fault.duplicate),
-            reorder=either(self.reorder, fault.reorder),
+            loss=probability_of_either(self.loss, fault.drop),
+            duplicate=probability_of_either(self.duplicate, fault.duplicate),
+            reorder=probability_of_either(self.reorder, fault.reorder),
             cut=self.cut or fault.drop >= 1.0,
             fault=fault,
         )

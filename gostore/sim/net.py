@@ -25,7 +25,7 @@ from gostore.sim.handles import SimHandle
 from gostore.sim.links import Link, Links
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SimSocket, SocketAddress
-from gostore.sim.ties import Ties
+from gostore.sim.ties import TieBreaker
 
 if TYPE_CHECKING:
     from gostore.sim.latency import Draw
@@ -146,7 +146,7 @@ class Network:
     """
 
     def __init__(self, scheduler: Scheduler, config: NetConfig | None = None) -> None:
-        from gostore.sim.connect import Streams
+        from gostore.sim.connect import TcpConnector
 
         self.scheduler = scheduler
         self.config = config if config is not None else NetConfig()
@@ -161,13 +161,13 @@ class Network:
         """The user-defined latency model for messages between nodes, if any. It does not apply to clients."""
         self.message_of: Callable[[bytes], Any] | None = None
         """Decodes a packet to its message value for :attr:`latency`. It is None in a cluster that runs the store."""
-        self.ties: Ties | None = None
+        self.ties: TieBreaker | None = None
         """Randomizes the order of datagrams that are due at the same time. If None, they arrive in sending order."""
-        self.streams = Streams(self)
+        self.streams = TcpConnector(self)
 
     def shuffle_ties(self) -> None:
         """Deliver datagrams that are due at the same time in a seeded random order from now on."""
-        self.ties = Ties(self.scheduler, self._arrive)
+        self.ties = TieBreaker(self.scheduler, self._arrive)
 
     def add_host(self, name: str) -> Host:
         """Add a host with the next free address and return it. Raises ``ValueError`` if the name is taken."""

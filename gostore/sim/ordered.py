@@ -10,10 +10,10 @@ from collections import deque
 from collections.abc import Callable
 
 from gostore.sim.net import Host, Network
-from gostore.sim.ties import Ties
+from gostore.sim.ties import TieBreaker
 
 
-class Channels:
+class FifoChannels:
     """Reliable FIFO channels, with one queue per ordered pair of hosts.
 
     ``deliver(target, source, data)`` is called for each message that arrives.
@@ -25,7 +25,7 @@ class Channels:
         self._net = net
         self._deliver = deliver
         self._queues: dict[tuple[str, str], deque[tuple[float, bytes]]] = {}
-        self._ties = Ties(net.scheduler, self._arrive)
+        self._ties = TieBreaker(net.scheduler, self._arrive)
 
     def send(self, source: Host, target: Host, data: bytes) -> None:
         net, now = self._net, self._net.scheduler.now

@@ -1,11 +1,12 @@
 """A fast packet codec for simulated nodes, which skips parsing and decryption because all endpoints share a process.
 
-A simulated node encodes its datagrams with :class:`SharedCodec`. The result is an :class:`Enclosed`: a bytes object
-with the size of the real packet, which also carries the parsed packet for a receiver that has the same secret. Data
-that arrives over a TCP stream (which may split it), or from anything but an endpoint, is parsed as in a real cluster.
+A simulated node encodes its datagrams with :class:`SharedCodec`. The result is an :class:`DatagramWithPacket`: a bytes
+object with the size of the real packet, which also carries the parsed packet for a receiver that has the same secret.
+Data that arrives over a TCP stream (which may split it), or from anything but an endpoint, is parsed as in a real
+cluster.
 
 Packets are encrypted only if the trace is hashed (:class:`~gostore.sim.trace.Trace`), because the hash covers their
-bytes. Otherwise a datagram consists of zeros, and a stream is not encrypted (:class:`_Plain`).
+bytes. Otherwise a datagram consists of zeros, and a stream is not encrypted (:class:`_SimNullCipher`).
 
 Sender and receiver can share a frame safely, because it consists of bytes and numbers. Only request frames are modified
 after sending, for retransmission, so those are copied.
@@ -21,7 +22,7 @@ from gostore.comm.packets import PACKET_HEADER_SIZE_BYTES, Codec
 from gostore.comm.wire import REQUEST, TAG_SIZE_BYTES, Frame, Identity, Packet, ProtocolError
 
 
-class Enclosed(bytes):
+class DatagramWithPacket(bytes):
     """The bytes of a datagram together with its parsed packet, so that the receiver does not have to decode them.
 
     A receiver accepts the packet only if it has the same cluster id and secret.
@@ -31,7 +32,7 @@ class Enclosed(bytes):
     """The sender's cluster id, the sender's secret, and the parsed packet."""
 
 
-class _Plain:
+class _SimNullCipher:
     """A null cipher. It leaves the plaintext unchanged and appends a tag that depends only on the key."""
 
     def __init__(self, head: bytes, secret: bytes) -> None:
@@ -55,10 +56,10 @@ class SharedCodec(Codec):
             self._in_parts = []
 
     def _key(self, head: bytes, secret: bytes) -> Any:
-        return super()._key(head, secret) if self._encrypts else _Plain(head, secret)
+        return super()._key(head, secret) if self._encrypts else _SimNullCipher(head, secret)
 
     def _decrypt(self, key: Any, nonce: bytes | memoryview, sealed: bytes | memoryview) -> bytes | memoryview:
-        if type(key) is _Plain:
+        if type(key) is _SimNullCipher:
             if sealed[-TAG_SIZE_BYTES:] == key.tag:
                 return sealed[:-TAG_SIZE_BYTES]
             key = super()._key(*key.made_of)  # the sender uses real encryption, or a different secret
@@ -82,20 +83,20 @@ class SharedCodec(Codec):
     ) -> bytes:
         if self._encrypts:
             parts = [part for frame in frames for part in (frame.encode(), frame.data)]
-            data = Enclosed(
+            data = DatagramWithPacket(
                 super().datagram(sender, receiver, incarnation, session, counter, parts, link=link, dialect=dialect)
             )
         else:
             size = PACKET_HEADER_SIZE_BYTES + len(receiver) + len(sender.encoded) + TAG_SIZE_BYTES
             for frame in frames:
                 size += frame.size_bytes
-            data = Enclosed(size)
+            data = DatagramWithPacket(size)
         packet = Packet(receiver, incarnation, session, counter, sender, frames, link)
         data.content = self._cluster_id, self._secrets[dialect], packet
         return data
 
     def open(self, packet: bytes | memoryview) -> Packet:
-        if not isinstance(packet, Enclosed):
+        if not isinstance(packet, DatagramWithPacket):
             return super().open(packet)
         cluster_id, secret, parsed = packet.content
         if cluster_id != self._cluster_id:

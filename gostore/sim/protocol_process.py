@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import msgpack
 
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.events import Events
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.env import Env
-from gostore.protocol.driver import Driver, Figures, Postmark, Timer, fields_received, fields_sent
-from gostore.protocol.peers import besides
+from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
+from gostore.protocol.peers import names_except
 from gostore.protocol.program import Runnable
 from gostore.protocol.texts import LARGE_BYTES, content_of
 from gostore.protocol.values import unpack
@@ -39,13 +39,13 @@ _pack: Final = msgpack.Packer(autoreset=True).pack
 
 
 @dataclass(slots=True, eq=False)
-class Place:
+class ProtocolNodeRecord:
     """The cluster's record of one protocol node. It is kept across the node's restarts."""
 
     name: str
     program: Runnable
-    life: Life = Life.STOPPED
-    figures: Figures = field(default_factory=Figures)
+    life: ProcessState = ProcessState.STOPPED
+    figures: NodeCounters = field(default_factory=NodeCounters)
     driver: Driver | None = None
     failed_app: Any = None
     """The instance of the user's class, if it crashed the node by raising an exception."""
@@ -59,7 +59,7 @@ class Place:
     """Set when the node's current start has succeeded or failed."""
 
 
-class Names:
+class NodeNames:
     """A snapshot of the names of all nodes in a cluster.
 
     All nodes share the set ``known``, because ten thousand copies of it would take gigabytes.
@@ -72,10 +72,10 @@ class Names:
 
     def besides(self, name: str) -> tuple[str, ...]:
         """Return the names of all nodes except ``name``, in order."""
-        return besides(self._all, self._index_by_name, name)
+        return names_except(self._all, self._index_by_name, name)
 
 
-class Carrier(Protocol):
+class MessageCarrier(Protocol):
     """The interface of a message transport that replaces datagrams and chooses its own delivery order.
 
     A carrier hands each message to its receiver with :func:`deliver`. If ``own`` is true, it also carries the messages
@@ -91,13 +91,13 @@ class Carrier(Protocol):
 
 
 @dataclass(slots=True)
-class Mail:
+class MessageRouting:
     """The message transport that all nodes of a cluster use: ``carrier``, or simulated datagrams if that is None."""
 
-    carrier: Carrier | None
+    carrier: MessageCarrier | None
 
 
-class _Events(Events, Postmark):
+class _Events(Events, MessageStamper):
     """The event bus of one protocol node, whose only subscriber is the journal.
 
     For speed, it timestamps a message and records the message's event in one step.
@@ -107,7 +107,7 @@ class _Events(Events, Postmark):
 
     def __init__(self, env: Env, scheduler: Scheduler, journal: Journal) -> None:
         Events.__init__(self, env.name, stamp=env.hlc.now, time_s=lambda: scheduler.now)
-        Postmark.__init__(self, env)
+        MessageStamper.__init__(self, env)
         self._scheduler = scheduler
         self._clock = env.hlc
         self._journal = journal
@@ -133,7 +133,7 @@ class _Events(Events, Postmark):
 class Process:
     """The main coroutine function of a protocol node, for :meth:`World.add_node`. It starts a new :class:`NodeWire`."""
 
-    def __init__(self, cluster: weakref.ref[SimProtocolCluster], place: Place) -> None:
+    def __init__(self, cluster: weakref.ref[SimProtocolCluster], place: ProtocolNodeRecord) -> None:
         self._cluster = cluster
         self._place = place
 
@@ -146,7 +146,7 @@ class Process:
 Parts = tuple[int, int, float, str, bytes]
 
 
-class Letter(bytes):
+class SimProtocolMessage(bytes):
     """The bytes of a protocol message together with its decoded fields, so that the receiver need not unpack them.
 
     ``parts`` holds the sender's message number, the timestamp, the send time, the label and the packed value.
@@ -158,7 +158,7 @@ class Letter(bytes):
 class NodeWire:
     """Connects the driver of one incarnation of a protocol node to the simulator, and acts as its UDP socket."""
 
-    def __init__(self, cluster: SimProtocolCluster, place: Place, node: SimNode) -> None:
+    def __init__(self, cluster: SimProtocolCluster, place: ProtocolNodeRecord, node: SimNode) -> None:
         self._cluster = weakref.proxy(cluster)
         self._mail = cluster.mail
         self._place = place
@@ -179,7 +179,7 @@ class NodeWire:
         self._noted.driver = self._driver
         self.watch()
 
-    def _new_driver(self, names: Names, clock: Clock) -> Driver:
+    def _new_driver(self, names: NodeNames, clock: Clock) -> Driver:
         return Driver(
             self._node.env, self._noted, self, peers=names.besides(self._place.name), life=self._node.incarnation,
             clock=clock, figures=self._place.figures, names=names.known, postmark=self._postmark,
@@ -199,8 +199,8 @@ class NodeWire:
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
         self._driver.start()
-        if self._place.life is Life.STARTING:
-            self._place.life = Life.RUNNING
+        if self._place.life is ProcessState.STARTING:
+            self._place.life = ProcessState.RUNNING
         self._place.started.set()
 
     def take_request(self, number: int, operation: int, kind: str, args: tuple[Any, ...], data: bytes) -> None:
@@ -214,7 +214,7 @@ class NodeWire:
         host, source = self._net.hosts.get(to), self._host
         if host is not None:
             parts = number, stamp, self._scheduler.now, label, data
-            packet = Letter(_pack(parts))
+            packet = SimProtocolMessage(_pack(parts))
             packet.parts = parts
             carrier = self._mail.carrier
             if carrier is None or (host is source and not carrier.own):
@@ -245,7 +245,7 @@ class NodeWire:
         if isinstance(error, DeterminismError) and scheduler.failure is error:
             scheduler.failure = None  # the bug is in the user's class, so only its node crashes and the run continues
         self._node.stop_process()
-        self._cluster._ended(self._place, Life.CRASHED, error)
+        self._cluster._ended(self._place, ProcessState.CRASHED, error)
 
     # called by the network
 
@@ -253,7 +253,7 @@ class NodeWire:
         size = self.queued_bytes + len(data) + DATAGRAM_OVERHEAD_BYTES
         return size <= self._net.config.receive_buffer_bytes
 
-    def receive(self, data: Letter, source: SocketAddress) -> None:
+    def receive(self, data: SimProtocolMessage, source: SocketAddress) -> None:
         size = len(data) + DATAGRAM_OVERHEAD_BYTES
         self.queued_bytes += size
         # Use one callback per message, so that an interrupt (Ctrl-C) loses at most the message being handled.
@@ -278,7 +278,7 @@ class NodeWire:
 
 
 def deliver(target: Host, source: Host, data: bytes) -> None:
-    """Deliver a message from a :class:`Carrier` to the node on ``target``. Drop it if that node is down."""
+    """Deliver a message from a :class:`MessageCarrier` to the node on ``target``. Drop it if that node is down."""
     process = target.sockets.get((socket.SOCK_DGRAM, target.address, PORT))
     if process is not None:
         process.receive(data, (source.address, PORT))

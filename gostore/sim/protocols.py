@@ -16,33 +16,42 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.check.answer import broken
-from gostore.client.nodes import Life, NodeHandle
+from gostore.check.answer import invariant_violation
+from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.twins import sync_twin
 from gostore.faults.schedule import Schedule, perform, read_schedule
 from gostore.lazy_views import load_view
-from gostore.protocol import beside, names_of, opened
+from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.driver import Driver
 from gostore.protocol.program import Runnable
 from gostore.protocol.texts import attributes_of
 from gostore.protocol.values import pack, unpack
-from gostore.recordings.noted import Noted
+from gostore.recordings.noted import RecordingProtocol
 from gostore.recordings.recording import Recording
-from gostore.recordings.remembered import Remembered
+from gostore.recordings.remembered import MemoryInputLog
 from gostore.sim import guard
-from gostore.sim.base import Options, SimulatedCluster, weakly
+from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.handles import SimHandle
-from gostore.sim.ordered import Channels
-from gostore.sim.protocol_process import PORT, Letter, Mail, Names, NodeWire, Place, Process, deliver
+from gostore.sim.ordered import FifoChannels
+from gostore.sim.protocol_process import (
+    PORT,
+    MessageRouting,
+    NodeNames,
+    NodeWire,
+    Process,
+    ProtocolNodeRecord,
+    SimProtocolMessage,
+    deliver,
+)
 from gostore.sim.runner import SimRunner
 from gostore.sim.world import SimNode, World
-from gostore.testbed.attributes import Attributes
-from gostore.testbed.protocols import ProtocolCluster, reply_of
+from gostore.testbed.attributes import AttributeRecorder
+from gostore.testbed.protocols import ProtocolCluster, unwrap_reply
 from gostore.testbed.recorded import recording_of
-from gostore.usercode.bounds import Bounds
+from gostore.usercode.bounds import ResourceLimits
 from gostore.usercode.failures import leave_to_debugger
 from gostore.usercode.modules import on_shared
 
@@ -54,7 +63,7 @@ NOTED_NODES_MAX: Final = 100
 
 
 @dataclass(slots=True, eq=False)
-class Asked:
+class InFlightSimRequest:
     """A client request in flight, with the future that receives its reply."""
 
     node: str
@@ -67,7 +76,7 @@ class Asked:
 class _Runner(SimRunner):
     """A runner that limits the nodes' memory and CPU time, because they share this process with other code."""
 
-    def __init__(self, bounds: Bounds, world: World, **limits: Any) -> None:
+    def __init__(self, bounds: ResourceLimits, world: World, **limits: Any) -> None:
         super().__init__(world, **limits)
         self._bounds = bounds
         self.around: Callable[[], AbstractContextManager[None]] = nullcontext
@@ -85,49 +94,53 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     heard = frozenset({"deliver", "node_failed", "note"})
 
     def __init__(
-        self, nodes: int, program: Runnable, options: Options, *, others: Mapping[str, Runnable], channels: str
+        self, nodes: int, program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable], channels: str
     ) -> None:
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
             raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
         world = options.world()
-        world.net.message_of = lambda packet: unpack(cast(Letter, packet).parts[4])
-        runner = _Runner(Bounds(nodes), world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
+        world.net.message_of = lambda packet: unpack(cast(SimProtocolMessage, packet).parts[4])
+        runner = _Runner(
+            ResourceLimits(nodes), world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max
+        )
         world.net.shuffle_ties()
         super().__init__(options, world, runner)
         self.protocol, self.channels = program.name, channels
         self._seed = self.history.seed = world.seed
-        program, others, self._programs_end = opened(program, others)
+        program, others, self._programs_end = open_programs(program, others)
         self._program = program
-        self._places: dict[str, Place] = {}
-        self._asked: dict[int, Asked] = {}
+        self._places: dict[str, ProtocolNodeRecord] = {}
+        self._asked: dict[int, InFlightSimRequest] = {}
         self._last_request = 0
-        self._attributes = Attributes(self.events.attributes)
+        self._attributes = AttributeRecorder(self.events.attributes)
         self._shown = True
         """Whether this run keeps the data for diagrams and recordings. :meth:`forgo_notes` turns that off."""
         self.misses_notes = False
         """Whether a recording was requested even though :meth:`forgo_notes` had disabled it."""
-        self._notes: list[tuple[str, Remembered]] = []
+        self._notes: list[tuple[str, MemoryInputLog]] = []
         self._noting = nodes <= NOTED_NODES_MAX
         """Whether inputs are still being logged for a recording. Logging stops if the run is too large or too long."""
-        world.scheduler.on_collect = weakly(self._limit_memory)
+        world.scheduler.on_collect = weak_method_callback(self._limit_memory)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
         self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
         self.faults = ProtocolFaults(cast(Any, self))
-        self.mail = Mail(Channels(world.net, deliver) if channels == "fifo" else None)
+        self.mail = MessageRouting(FifoChannels(world.net, deliver) if channels == "fifo" else None)
         for name in names_of(program, nodes):
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
         # them.
-        self._places |= {name: Place(name, service) for name, service in beside(program).items()}
-        self._names = Names(self._places)
+        self._places |= {
+            name: ProtocolNodeRecord(name, service) for name, service in auxiliary_programs(program).items()
+        }
+        self._names = NodeNames(self._places)
         if unknown := [node for node in others if node not in self.nodes]:
             raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(self.nodes)}")
 
-    def _of(self, name: str) -> Place:
+    def _of(self, name: str) -> ProtocolNodeRecord:
         return self._places[name]
 
-    def wire_of(self, place: Place, node: SimNode) -> NodeWire:
+    def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
         """Create the :class:`NodeWire` for a node whose machine has just started."""
         return NodeWire(self, place, node)
 
@@ -135,8 +148,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Enter ``context()`` whenever the simulation advances. No thread or process starts inside that context."""
         self._sim_runner.around = context
 
-    def _add_place(self, name: str, program: Runnable) -> Place:
-        record = self._places[name] = Place(name, program)
+    def _add_place(self, name: str, program: Runnable) -> ProtocolNodeRecord:
+        record = self._places[name] = ProtocolNodeRecord(name, program)
         self.nodes.add(NodeHandle(self, self._runner, name))
         return record
 
@@ -145,13 +158,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def _boot(self) -> None:
         scheduler = self.sim.scheduler
         self._record_faults(self.sim.client().env, lambda: scheduler.now)
-        self.sim.net.on_drop = weakly(self._on_drop)
+        self.sim.net.on_drop = weak_method_callback(self._on_drop)
         for record in self._places.values():
             self._power_on(record)
         await self._wait_started(list(self._places.values()))
 
-    def _power_on(self, record: Place) -> None:
-        record.life = Life.STARTING
+    def _power_on(self, record: ProtocolNodeRecord) -> None:
+        record.life = ProcessState.STARTING
         record.driver = None
         record.started.clear()
         if record.name in self.sim.nodes:
@@ -159,11 +172,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         else:
             self.sim.add_node(record.name, Process(weakref.ref(self), record))
 
-    async def _wait_started(self, records: list[Place]) -> None:
+    async def _wait_started(self, records: list[ProtocolNodeRecord]) -> None:
         """Wait until each of the nodes has run its ``on_start``. Raises :class:`PolicyError` if one of them fails."""
         for record in records:
             await record.started.wait()
-            if record.life is Life.CRASHED:
+            if record.life is ProcessState.CRASHED:
                 raise PolicyError(self._failure_of(record.name) or f"{record.name} did not start").with_traceback(
                     record.raised
                 )
@@ -171,7 +184,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def _shut_down(self) -> None:
         for record in self._places.values():
             if record.life.alive:
-                record.life = Life.STOPPED
+                record.life = ProcessState.STOPPED
         for end in self._programs_end:
             end()
         # All nodes have stopped. Close the simulation when its current step is over.
@@ -193,7 +206,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
         record = self._add_place(name, self._program)
-        self._names = Names(self._places)
+        self._names = NodeNames(self._places)
         self._power_on(record)
         self._meet()
         await self._wait_started([record])
@@ -204,16 +217,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self._kill_node(name)
         del self._places[name]
         self.nodes.remove(name)
-        self._names = Names(self._places)
+        self._names = NodeNames(self._places)
         self._meet()
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         driver = self._places[name].driver
         self.unsaved += driver is not None and driver.saves
         super()._kill_node(name, power=power)
-        self._ended(self._places[name], Life.KILLED)
+        self._ended(self._places[name], ProcessState.KILLED)
 
-    def _ended(self, record: Place, life: Life, error: BaseException | None = None) -> None:
+    def _ended(self, record: ProtocolNodeRecord, life: ProcessState, error: BaseException | None = None) -> None:
         """Record that a node's process has ended, and fail the requests that are waiting for its reply.
 
         ``error`` is the exception that the user's class raised, if any.
@@ -229,7 +242,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         for number, request in list(self._asked.items()):
             if request.node == record.name:
                 del self._asked[number]
-                why = self._failure_of(record.name) if life is Life.CRASHED else f"{record.name} was killed"
+                why = self._failure_of(record.name) if life is ProcessState.CRASHED else f"{record.name} was killed"
                 failure = Unavailable(f"no answer to {request.kind}: {why}", definite=False)
                 self._settle(request, failure if error is None else failure.with_traceback(record.raised))
 
@@ -246,13 +259,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         record = self._places[node]
         if not record.life.alive:
             failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
-            raise failure.with_traceback(record.raised if record.life is Life.CRASHED else None)
+            raise failure.with_traceback(record.raised if record.life is ProcessState.CRASHED else None)
         try:
             data = pack(list(args))
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         self._last_request = number = self._last_request + 1
-        request = Asked(node, kind, operation, data, asyncio.get_running_loop().create_future())
+        request = InFlightSimRequest(node, kind, operation, data, asyncio.get_running_loop().create_future())
         self._asked[number] = request
         self.sim.trace.add(self.sim.now, f"ask {node} {kind}")
         self.sim.scheduler.after(self._latency_s(node), self._arrive, number)
@@ -263,7 +276,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             raise self._unanswered(node, kind, timeout_s) from None
         finally:
             self._asked.pop(number, None)
-        return reply_of(node, kind, ok, unpack(answer))
+        return unwrap_reply(node, kind, ok, unpack(answer))
 
     def _latency_s(self, node: str) -> float:
         client = self.sim.client()
@@ -301,7 +314,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if request is not None:
             self.sim.scheduler.after(self._latency_s(node), lambda _: self._settle(request, (ok, data)))
 
-    def _settle(self, asked: Asked, answer: tuple[bool, bytes] | GoStoreError) -> None:
+    def _settle(self, asked: InFlightSimRequest, answer: tuple[bool, bytes] | GoStoreError) -> None:
         def settle() -> None:
             if asked.answer.done():
                 return
@@ -314,14 +327,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     # recording
 
-    def noted(self, place: Place, life: int) -> Noted:
+    def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
         """Wrap the program of a starting node so that its inputs are logged. ``life`` is the node's incarnation."""
         if len(self._places) > NOTED_NODES_MAX:
             self._stop_noting()
-        notes = Remembered(life, active=self._noting)
+        notes = MemoryInputLog(life, active=self._noting)
         if self._noting:
             self._notes.append((place.name, notes))
-        return Noted(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
+        return RecordingProtocol(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
     def forgo_notes(self) -> None:
         """Stop logging inputs for a recording and attributes for diagrams. The run stays the same, but is faster."""
@@ -409,7 +422,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         packets = carrier.waiting() if carrier is not None else self.sim.net.waiting(PORT)
         messages = []
         for source, target, packet in packets:
-            _, _, _, label, data = cast(Letter, packet).parts
+            _, _, _, label, data = cast(SimProtocolMessage, packet).parts
             messages.append((source.name, target.name, label, data))
         return messages
 
@@ -449,7 +462,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         apps = self.running_apps()
         for watcher in self._watchers:
             try:
-                if violation := broken(watcher, apps):
+                if violation := invariant_violation(watcher, apps):
                     raise BrokenInvariant(violation)
             except Exception as error:
                 error.add_note(f"at {self.sim.now:.6f} s of the run with seed {self.sim.scheduler.seed!r}")
@@ -458,7 +471,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _on_drop(self, reason: str, source: int, target: int, data: bytes) -> None:
         hosts = self.sim.net.in_order
         sender = hosts[source - 1].name
-        number = cast(Letter, data).parts[0]
+        number = cast(SimProtocolMessage, data).parts[0]
         self.sim.node(sender).env.events.publish(
             "drop", cause=(sender, -number), peer=hosts[target - 1].name, reason=reason, bytes=len(data)
         )
@@ -466,14 +479,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # queries of the testbed
 
     def why_ended(self, name: str) -> str:
-        if self.life_of(name) is Life.CRASHED:
+        if self.life_of(name) is ProcessState.CRASHED:
             return "ended by an exception in its class"
         return super().why_ended(name)
 
 
 def _forgive(error: Exception) -> None:
     """Withdraw ``error`` as the failure of the current simulation, because it was handled. The run then continues."""
-    scheduler = guard.world_of_thread()
+    scheduler = guard.current_scheduler()
     if scheduler is not None and scheduler.failure is error:
         scheduler.failure = None
 

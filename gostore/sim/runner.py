@@ -20,9 +20,9 @@ from typing import Any, Final, NoReturn, TypeVar
 
 from gostore.client.interrupts import wake_on_signals
 from gostore.core.errors import GoStoreError, Unavailable
-from gostore.core.tracebacks import fold
+from gostore.core.tracebacks import hide_internal_frames
 from gostore.sim import guard
-from gostore.sim.errors import LimitError, locate
+from gostore.sim.errors import LimitError, add_seed_and_time
 from gostore.sim.loop import SimTask
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World
 
@@ -71,7 +71,7 @@ class SimRunner:
             try:
                 return await coroutine
             except GoStoreError as error:
-                locate(error, self._scheduler.seed, self._scheduler.now)
+                add_seed_and_time(error, self._scheduler.seed, self._scheduler.now)
                 raise
         task = self._begin(coroutine)
         if task is None:
@@ -123,7 +123,7 @@ class SimRunner:
         return result
 
     def _inside(self) -> bool:
-        return guard.world_of_thread() is self._scheduler
+        return guard.current_scheduler() is self._scheduler
 
     def _begin(self, coroutine: Coroutine[Any, Any, Any]) -> SimTask | None:
         """Start the coroutine as a task on the client machine. Return the task, or None if the simulation is closed."""
@@ -177,10 +177,10 @@ class SimRunner:
         try:
             return task.result()
         except GoStoreError as error:
-            locate(error, self._scheduler.seed, self._scheduler.now)
+            add_seed_and_time(error, self._scheduler.seed, self._scheduler.now)
             raise
         except BaseException as error:
-            fold(error)
+            hide_internal_frames(error)
             raise
 
     def _end(self) -> None:

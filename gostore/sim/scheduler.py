@@ -37,7 +37,7 @@ from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any
 
 from gostore.sim import guard
-from gostore.sim.errors import SimulationError, Stopped
+from gostore.sim.errors import BreakpointReached, SimulationError
 from gostore.sim.trace import Trace
 from gostore.usercode import clocks
 
@@ -200,8 +200,9 @@ class Scheduler:
         It stops at virtual time ``until``, after ``count_max`` callbacks, when ``predicate()`` holds (it is evaluated
         after every callback), after :meth:`halt`, or when no events are left, whichever comes first.
 
-        Raises the error that was passed to :meth:`fail` (typically :class:`DeterminismError`), :class:`Stopped` at
-        ``break_at``, and :class:`SimulationError` if the simulation is closed or already running.
+        Raises the error that was passed to :meth:`fail` (typically :class:`DeterminismError`),
+        :class:`BreakpointReached` at ``break_at``, and :class:`SimulationError` if the simulation is closed or already
+        running.
         """
         if self.dead:
             raise SimulationError("this simulation is closed", seed=self.seed, time_s=self.now)
@@ -218,7 +219,7 @@ class Scheduler:
                 if self.count >= self._collect_at:
                     self._collect()
                 if self.count >= self.break_at:
-                    raise Stopped(f"stopped at event {self.count:,}", seed=self.seed, time_s=self.now)
+                    raise BreakpointReached(f"stopped at event {self.count:,}", seed=self.seed, time_s=self.now)
                 # The inner loop stops at the smallest of these counts, even if a node never becomes idle.
                 self.count_stop = min(limit, self._collect_at, self.break_at)
                 if not self._step(until):

@@ -17,7 +17,7 @@ from typing import Any
 from gostore.sim.scheduler import Scheduler
 
 
-class Ties:
+class TieBreaker:
     """Delivers messages that are due at the same time in a seeded random order, by calling ``arrive`` with each."""
 
     def __init__(self, scheduler: Scheduler, arrive: Callable[[Any], None]) -> None:

@@ -33,7 +33,7 @@ from gostore.sim.scheduler import EPOCH_S, Scheduler
 from gostore.sim.trace import Trace
 from gostore.usercode.clocks import Clock
 from gostore.usercode.module_origin import on_first_import
-from gostore.usercode.surroundings import Beside
+from gostore.usercode.surroundings import ServiceEnvironment
 
 on_first_import.append(guard.suspended)
 
@@ -80,7 +80,7 @@ class SimNode:
         self._scheduler = world.scheduler
         # Avoid logging.getLogger: its loggers would be shared by all simulations, and are never freed.
         self._log = logging.Logger(f"gostore.{name}", logging.INFO)
-        self._log.addHandler(_Lines(self.log_lines))
+        self._log.addHandler(_LogLineHandler(self.log_lines))
         self._disk_rng = world.scheduler.rng(f"sync:{name}")
 
     def __repr__(self) -> str:
@@ -122,7 +122,7 @@ class SimNode:
 
     def _python(self) -> dict[str, Any]:
         clock = Clock(lambda: self.clock.wall_s() - EPOCH_S, lambda: self._scheduler.now)
-        return Beside(self._scheduler.rng(f"services:{self.name}:{self.incarnation}"), clock).builtins()
+        return ServiceEnvironment(self._scheduler.rng(f"services:{self.name}:{self.incarnation}"), clock).builtins()
 
     def be_busy(self, wait_s: float) -> None:
         """Simulate CPU contention: the process waits ``wait_s`` seconds on average for each time slice. 0 ends it."""
@@ -159,7 +159,7 @@ class SimNode:
         self.disk.power_cut()
 
 
-class _Lines(logging.Handler):
+class _LogLineHandler(logging.Handler):
     """A logging handler that appends the formatted lines to a bounded deque."""
 
     def __init__(self, lines: deque[str]) -> None:

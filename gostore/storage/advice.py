@@ -12,7 +12,7 @@ START_EMPTY: Final = (
 )
 
 
-def after_failure(error: Exception) -> str:
+def advise_after_disk_error(error: Exception) -> str:
     """Return advice on how to restart a node after the disk error ``error``: free space, or repair the disk."""
     if isinstance(error, OSError) and error.errno in FULL:
         return "free space on its disk, then start it again"

@@ -19,7 +19,7 @@ from xxhash import xxh3_64_intdigest
 
 from gostore.core.errors import BadRequest, Corrupt, NotFound, Unavailable
 from gostore.env import Env
-from gostore.storage.advice import FULL, after_failure
+from gostore.storage.advice import FULL, advise_after_disk_error
 
 # Maximum number of blobs that are written concurrently; further puts wait in FIFO order. This bounds the number of open
 # files. Far fewer writes are enough to saturate a disk.
@@ -395,7 +395,7 @@ class BlobStore:
     def _fail(self, what: str, error: OSError) -> Unavailable:
         if self._failed is None:
             # Never retry: the kernel may already have dropped the unsynced data.
-            self._failed = f"{what} failed: {error}; {after_failure(error)}"
+            self._failed = f"{what} failed: {error}; {advise_after_disk_error(error)}"
             self._env.events.publish("disk_failed", what=what, error=str(error))
             self._env.fatal(self._failed)
         return Unavailable(f"{self._env.name}: {self._failed}", definite=False)

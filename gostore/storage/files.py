@@ -7,7 +7,7 @@ from typing import Final
 
 from gostore.core.ports import Disk, File
 from gostore.storage import segments
-from gostore.storage.segments import RECORD_SIZE_BYTES, Head, RawRecord
+from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord, SegmentHeader
 
 # Maximum number of segment files kept open, including the newest segment.
 HANDLES_MAX: Final = 8
@@ -52,14 +52,14 @@ class SegmentFiles:
         """Open a separate handle for a segment, outside the cache. The caller must close it."""
         return self._disk.open(self.name(number))
 
-    async def create(self, number: int, mark: int, outlines: list[RawRecord]) -> Head:
+    async def create(self, number: int, mark: int, outlines: list[RawRecord]) -> SegmentHeader:
         """Create the next segment file and return its header.
 
         The file is renamed to its final name only after its header and outline records are durable. Raises ``OSError``.
         """
         temporary = f"{self._directory}/{_TEMPORARY}"
         start = segments.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)
-        head = Head(number, mark, start)
+        head = SegmentHeader(number, mark, start)
         parts: list[bytes | memoryview] = [segments.encode_head(head)]
         offset = segments.HEAD_SIZE_BYTES
         for record in outlines:

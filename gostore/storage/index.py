@@ -31,11 +31,11 @@ _PAIR: Final = struct.Struct("<QQ")
 _ENTRIES: Final = (segments.ENTRY, segments.COPY)
 
 
-def location_of(segment: int, offset: int) -> int:
+def encode_location(segment: int, offset: int) -> int:
     return segment << _OFFSET_BITS | offset
 
 
-def place_of(location: int) -> tuple[int, int]:
+def decode_location(location: int) -> tuple[int, int]:
     """Decode a location into ``(segment, offset)``. The location must be neither buffered nor missing."""
     return location >> _OFFSET_BITS, location & _OFFSET
 

@@ -101,7 +101,7 @@ Read = Callable[[int, int], bytes]
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class SegmentHeader:
     """The header of a segment file: its number, its random record marker, and the offset where its outlines end."""
 
     number: int
@@ -120,18 +120,18 @@ class RawRecord(NamedTuple):
     payload: bytes | memoryview
 
 
-def encode_head(head: Head) -> bytes:
+def encode_head(head: SegmentHeader) -> bytes:
     data = _HEAD.pack(MAGIC, FORMAT_VERSION, head.mark, head.number, head.start)
     return data + _CHECK.pack(crc32(data))
 
 
-def decode_head(name: str, data: bytes) -> Head:
+def decode_head(name: str, data: bytes) -> SegmentHeader:
     """Parse the header of the segment file ``name`` from ``data``, the first bytes of that file.
 
     Raises ``Corrupt``, or ``NotSupported`` for another format version.
     """
     if len(data) < HEAD_SIZE_BYTES or data[: len(MAGIC)] != MAGIC:
-        raise damaged(name, 0, "it does not begin like a segment of a log")
+        raise corrupt_log_error(name, 0, "it does not begin like a segment of a log")
     _, version, mark, number, start = _HEAD.unpack_from(data)
     if version != FORMAT_VERSION:
         age = "a newer" if version > FORMAT_VERSION else "an older"
@@ -142,8 +142,8 @@ def decode_head(name: str, data: bytes) -> Head:
             version=version,
         )
     if _CHECK.unpack_from(data, _HEAD.size)[0] != crc32(data[: _HEAD.size]):
-        raise damaged(name, 0, "its header does not match its checksum")
-    return Head(number, mark, start)
+        raise corrupt_log_error(name, 0, "its header does not match its checksum")
+    return SegmentHeader(number, mark, start)
 
 
 def record_header(mark: int, offset: int, synced: int, record: RawRecord) -> bytes:
@@ -153,7 +153,7 @@ def record_header(mark: int, offset: int, synced: int, record: RawRecord) -> byt
     return _FRONT.pack(mark, crc32(body, (mark + offset) & _U32)) + body
 
 
-def record_at(head: Head, offset: int, data: bytes | memoryview, at: int = 0) -> RawRecord | None:
+def record_at(head: SegmentHeader, offset: int, data: bytes | memoryview, at: int = 0) -> RawRecord | None:
     """Decode the record stored at ``offset`` in its segment. Return ``None`` if it is invalid.
 
     The record's bytes start at position ``at`` of ``data``, which may extend beyond the record.
@@ -181,7 +181,7 @@ class Scan:
     Iteration raises ``Corrupt`` for mid-log corruption.
     """
 
-    def __init__(self, name: str, head: Head, read: Read, size: int, *, last: bool) -> None:
+    def __init__(self, name: str, head: SegmentHeader, read: Read, size: int, *, last: bool) -> None:
         self.name = name
         self.head = head
         self.end = HEAD_SIZE_BYTES
@@ -226,14 +226,14 @@ class Scan:
         """
         offset = self.end
         if offset < self.head.start:
-            raise damaged(self.name, offset, "in the part that was synced when the segment was created")
+            raise corrupt_log_error(self.name, offset, "in the part that was synced when the segment was created")
         if offset == self._size:
             return
         if not self._last:
-            raise damaged(self.name, offset, "and a later segment shows that all of this one was synced")
+            raise corrupt_log_error(self.name, offset, "and a later segment shows that all of this one was synced")
         witness = self._witness()
         if witness is not None:
-            raise damaged(self.name, offset, f"and the record at {witness} shows that it had been synced")
+            raise corrupt_log_error(self.name, offset, f"and the record at {witness} shows that it had been synced")
         self.torn = self._size - offset
 
     def _witness(self) -> int | None:
@@ -256,7 +256,7 @@ class Scan:
         return None
 
 
-def damaged(name: str, offset: int, why: str) -> Corrupt:
+def corrupt_log_error(name: str, offset: int, why: str) -> Corrupt:
     return Corrupt(
         f"{name} is damaged at offset {offset}, {why}; entries that were acknowledged may be lost: do not use this "
         "node's log, move its data directory away and let the node join again with an empty one",

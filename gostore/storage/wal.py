@@ -43,10 +43,10 @@ from gostore.core.errors import Corrupt, NotFound, TooLarge, Unavailable
 from gostore.core.ports import File
 from gostore.env import Env, resolve
 from gostore.storage import segments
-from gostore.storage.advice import after_failure
+from gostore.storage.advice import advise_after_disk_error
 from gostore.storage.files import SegmentFiles
-from gostore.storage.index import BUFFERED, GroupIndex, LogIndex, location_of, place_of
-from gostore.storage.segments import RECORD_SIZE_BYTES, Head, RawRecord, Scan
+from gostore.storage.index import BUFFERED, GroupIndex, LogIndex, decode_location, encode_location
+from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord, Scan, SegmentHeader
 
 # Maximum number of bytes appended but not yet written. A higher value absorbs longer bursts while the disk stalls; a
 # lower value uses less memory.
@@ -67,7 +67,7 @@ _WRITE_SIZE_BYTES: Final = 1 * MIB
 _READ_SIZE_BYTES: Final = 256 * KIB
 
 
-Told = Callable[[Unavailable | None], None]
+SyncCallback = Callable[[Unavailable | None], None]
 """A callback that receives None once the records are synced, or an error if the log has failed."""
 
 
@@ -84,7 +84,7 @@ class Record(NamedTuple):
 class _Segment:
     __slots__ = ("head", "name", "size")
 
-    def __init__(self, name: str, head: Head, size: int) -> None:
+    def __init__(self, name: str, head: SegmentHeader, size: int) -> None:
         self.name = name
         self.head = head
         self.size = size
@@ -117,7 +117,7 @@ class Wal:
         self._noted = True  # whether the current segment ends with a sync marker
         self._note_timer: asyncio.TimerHandle | None = None
         self._flushed_s = 0.0
-        self._waiting: deque[tuple[int, Told]] = deque()
+        self._waiting: deque[tuple[int, SyncCallback]] = deque()
         self._failed: str | None = None
         self._closing = False
         self._dirty = asyncio.Event()
@@ -171,7 +171,7 @@ class Wal:
             await asyncio.sleep(0)  # let other tasks run
         if (missing := self._index.missing()) is not None:
             why = f"or an earlier segment is missing: entry {missing[1]} of group {missing[0]} was not found"
-            raise segments.damaged(self._files.name(numbers[0]), 0, why)
+            raise segments.corrupt_log_error(self._files.name(numbers[0]), 0, why)
         if numbers:
             await self._end_tail()
         else:
@@ -186,7 +186,7 @@ class Wal:
     async def _replay(self, number: int, *, last: bool) -> None:
         name, oldest = self._files.name(number), not self._segments
         if not oldest and number - 1 not in self._segments:
-            raise segments.damaged(self._files.name(number - 1), 0, "as it is missing")
+            raise segments.corrupt_log_error(self._files.name(number - 1), 0, "as it is missing")
         file = self._files.open(number)
         if last:
             # If the node was killed, its unsynced records are valid but must be synced first. Records of a failed sync
@@ -195,14 +195,14 @@ class Wal:
             file.drop_cache()
         head = segments.decode_head(name, file.read(0, segments.HEAD_SIZE_BYTES))
         if head.number != number:
-            raise segments.damaged(name, 0, f"it is segment {head.number} under another name")
+            raise segments.corrupt_log_error(name, 0, f"it is segment {head.number} under another name")
         scan = Scan(name, head, file.read, file.size(), last=last)
         replay = self._index.replay
         for offset, record in scan:
             try:
-                replay(record, location_of(number, offset), oldest=oldest)
+                replay(record, encode_location(number, offset), oldest=oldest)
             except ValueError as error:
-                raise segments.damaged(
+                raise segments.corrupt_log_error(
                     name, offset, f"the record is inconsistent with earlier records: {error}"
                 ) from None
         self._segments[number] = _Segment(name, head, scan.end)
@@ -306,7 +306,7 @@ class Wal:
         """The number of records appended since the log was opened that are now durable."""
         return self._synced
 
-    def when_synced(self, tell: Told) -> None:
+    def when_synced(self, tell: SyncCallback) -> None:
         """Register the callback ``tell``, to be called once all records appended so far are synced.
 
         ``tell`` must not raise. If it appends another record every time, it nearly starves other tasks.
@@ -422,7 +422,7 @@ class Wal:
     def _settle(self, segment: _Segment, records: int, size: int) -> None:
         """Remove the first ``records`` records from the buffer after a write, and index their locations on disk."""
         # An entry may have been truncated while it was in the buffer.
-        location = location_of(segment.head.number, segment.size)
+        location = encode_location(segment.head.number, segment.size)
         self._index.settle(self._buffer[:records], BUFFERED | self._written, location)
         segment.size += size
         self._noted = False
@@ -486,7 +486,7 @@ class Wal:
         location = entries.location(index)
         if location & BUFFERED:
             return self._buffered(location)
-        number, offset = place_of(location)
+        number, offset = decode_location(location)
         return self._decode(number, offset, self._read(number, offset, RECORD_SIZE_BYTES + entries.length(index)))
 
     def records(self, group: int, start: int | None = None) -> Iterator[Record]:
@@ -505,7 +505,7 @@ class Wal:
             if location & BUFFERED:
                 yield self._buffered(location)
                 continue
-            segment, offset = place_of(location)
+            segment, offset = decode_location(location)
             head = self._segments[segment].head
             record = None
             if segment == number and offset >= base:
@@ -553,13 +553,15 @@ class Wal:
         return Record(record.group, record.term, record.index, record.kind, bytes(record.payload))
 
     def _unreadable(self, number: int, offset: int) -> Corrupt:
-        return segments.damaged(self._segments[number].name, offset, "in a record that was valid earlier")
+        return segments.corrupt_log_error(self._segments[number].name, offset, "in a record that was valid earlier")
 
     def _read(self, number: int, offset: int, size: int) -> bytes:
         try:
             return self._files.open(number).read(offset, size)
         except OSError as error:
-            raise segments.damaged(self._files.name(number), offset, f"it cannot be read: {error.strerror}") from error
+            raise segments.corrupt_log_error(
+                self._files.name(number), offset, f"it cannot be read: {error.strerror}"
+            ) from error
 
     # cleaning
 
@@ -610,7 +612,7 @@ class Wal:
                 if moved + size > CLEAN_SIZE_BYTES_MAX or self._buffer_size + size > PENDING_SIZE_BYTES_MAX:
                     await self.sync()
                     moved = 0
-                if self._index.holds(record, location_of(number, offset)):
+                if self._index.holds(record, encode_location(number, offset)):
                     copy = record._replace(type=segments.COPY, payload=bytes(record.payload))
                     self._index.relocate(copy, BUFFERED | (self._written + len(self._buffer)))
                     self._push(copy)
@@ -630,7 +632,7 @@ class Wal:
     def _fail(self, what: str, error: Exception) -> None:
         if self._failed is None:
             # Never retry: the kernel may already have dropped the unsynced data.
-            self._failed = f"{what} failed: {error}; {after_failure(error)}"
+            self._failed = f"{what} failed: {error}; {advise_after_disk_error(error)}"
             self._env.events.publish("disk_failed", what=what, error=str(error))
             self._env.fatal(self._failed)
 

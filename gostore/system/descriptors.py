@@ -51,7 +51,7 @@ def connections_max() -> int:
     return max(16, min(CONNECTIONS_MAX, allowed // 2))
 
 
-class Reserve:
+class DescriptorReserve:
     """Holds spare file descriptors, and releases them so that files can be opened when all others are in use."""
 
     def __init__(self, size: int = RESERVE) -> None:

@@ -29,7 +29,7 @@ def fewer_collections() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def only_new_garbage() -> Iterator[None]:
+def freeze_existing_objects() -> Iterator[None]:
     """Freeze all existing objects during the block, so that the garbage collector scans only new ones.
 
     This speeds up work that discards many finished simulations. It has no effect if the program has called

@@ -34,10 +34,10 @@ def die_with_parent(parent: int, life_fd: int) -> None:
             os._exit(STATUS_ORPHANED)
         os.close(life_fd)
     else:
-        end_with(life_fd)
+        exit_when_pipe_closes(life_fd)
 
 
-def end_with(pipe: int) -> None:
+def exit_when_pipe_closes(pipe: int) -> None:
     """Start a thread that terminates this process as soon as all write ends of the pipe are closed."""
     watched = select.poll()
     watched.register(pipe, 0)  # A hang-up is reported even with an empty event mask.

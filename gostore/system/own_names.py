@@ -24,10 +24,12 @@ _INSTALLED: Final = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{o
 _GOSTORE: Final = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 
 _given: dict[str, str] = {}
-"""The user's files, by module name, that :func:`take` has set to replace a standard module for all importers."""
+"""The user's files, by module name, that :func:`apply_shadowing` has set to replace a standard module for all
+importers.
+"""
 
 
-class OwnNames:
+class StdlibFinder:
     """An import finder that resolves standard module names to the standard library, except in the user's own code."""
 
     @staticmethod
@@ -57,17 +59,17 @@ def _is_user_file(file: str) -> bool:
 
 def install() -> None:
     """Install the finder ahead of Python's path finder, and warn if a shadowing file has already been imported."""
-    if OwnNames not in sys.meta_path:
+    if StdlibFinder not in sys.meta_path:
         index = sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else len(sys.meta_path)
-        sys.meta_path.insert(index, OwnNames)
-    if files := " and ".join(taken().values()):
+        sys.meta_path.insert(index, StdlibFinder)
+    if files := " and ".join(shadowed_modules().values()):
         import warnings
 
         message = f"{files} has the name of a standard library module; rename the file if GoStore fails because of it"
         warnings.warn(message, stacklevel=3)
 
 
-def taken() -> dict[str, str]:
+def shadowed_modules() -> dict[str, str]:
     """Return the user's files that were imported in place of a standard module in this process, by module name."""
     files = {}
     for name in sorted(sys.stdlib_module_names & sys.modules.keys()):
@@ -77,8 +79,10 @@ def taken() -> dict[str, str]:
     return files
 
 
-def take(files: dict[str, str]) -> None:
-    """Make these files shadow standard modules here, as they do in the process where :func:`taken` listed them."""
+def apply_shadowing(files: dict[str, str]) -> None:
+    """Make these files shadow standard modules here, as they do in the process where :func:`shadowed_modules` listed
+    them.
+    """
     _given.update(files)
     for name in files:
         sys.modules.pop(name, None)

@@ -49,7 +49,7 @@ Prepare = Callable[[], Callable[[Job], Result]]
 
 
 @dataclass(frozen=True, slots=True)
-class Lost:
+class LostJob:
     """The outcome of a job whose worker process died or timed out. A retry may succeed.
 
     ``why`` is the reason, and ``after_s`` the time for which the job had run.
@@ -67,7 +67,7 @@ class Worker(Generic[Job, Result]):
         self._process: subprocess.Popen[bytes] | None = None
         self._stopped = False
 
-    def run(self, jobs: Sequence[Job], timeout_s: float | None = None) -> list[tuple[Job, Result | Lost]]:
+    def run(self, jobs: Sequence[Job], timeout_s: float | None = None) -> list[tuple[Job, Result | LostJob]]:
         """Run the jobs in order, each within ``timeout_s``, and return ``(job, result)`` pairs.
 
         The list ends at the first lost job; the caller must resubmit the rest. Raises any exception of ``prepare`` or
@@ -75,7 +75,7 @@ class Worker(Generic[Job, Result]):
         """
         process = self._process or self._start()
         answers: Any = process.stdout
-        results: list[tuple[Job, Result | Lost]] = []
+        results: list[tuple[Job, Result | LostJob]] = []
         begin = time.monotonic()
         try:
             _send(process.stdin, jobs)
@@ -83,16 +83,16 @@ class Worker(Generic[Job, Result]):
                 begin = time.monotonic()
                 if timeout_s is not None and not select.select([answers], [], [], timeout_s)[0]:
                     self._kill()
-                    results.append((job, Lost(f"Timeout: still running after {timeout_s:g} s", timeout_s)))
+                    results.append((job, LostJob(f"Timeout: still running after {timeout_s:g} s", timeout_s)))
                     break
                 results.append((job, _answer(answers)))
         except (EOFError, BrokenPipeError):
-            results.append((jobs[len(results)], Lost(f"its process {self._end()}", time.monotonic() - begin)))
+            results.append((jobs[len(results)], LostJob(f"its process {self._end()}", time.monotonic() - begin)))
         return results
 
     def _start(self) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(
-            python.command(_BOOT, json.dumps(python.places())),
+            python.command(_BOOT, json.dumps(python.module_search_path())),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,  # Only read for errors during the start.
@@ -104,7 +104,7 @@ class Worker(Generic[Job, Result]):
         if self._stopped:  # stop() was called while the process was being created.
             self._end()
         try:
-            _send(process.stdin, (sys.path, own_names.taken(), pickle.dumps(self._prepare)))
+            _send(process.stdin, (sys.path, own_names.shadowed_modules(), pickle.dumps(self._prepare)))
             _answer(process.stdout)
         except (EOFError, OSError, ValueError):
             assert process.stderr is not None
@@ -175,8 +175,10 @@ class Pool(Generic[Job, Result]):
     ) -> None:
         self._todo = deque(jobs)
         self._timeout_s = timeout_s
-        self._messages: queue.SimpleQueue[list[tuple[Job, Result | Lost]] | BaseException | None] = queue.SimpleQueue()
-        self._results: deque[tuple[Job, Result | Lost]] = deque()
+        self._messages: queue.SimpleQueue[list[tuple[Job, Result | LostJob]] | BaseException | None] = (
+            queue.SimpleQueue()
+        )
+        self._results: deque[tuple[Job, Result | LostJob]] = deque()
         self._workers = [Worker(prepare) for _ in range(min(processes, len(jobs)))]
         self._threads = [threading.Thread(target=self._feed, args=(worker,), daemon=True) for worker in self._workers]
         self._running = len(self._threads)
@@ -197,14 +199,14 @@ class Pool(Generic[Job, Result]):
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> tuple[Job, Result | Lost]:
+    def __next__(self) -> tuple[Job, Result | LostJob]:
         while not self._results:
             if not self._running:
                 raise StopIteration
             self._take()
         return self._results.popleft()
 
-    def finished(self) -> list[tuple[Job, Result | Lost]]:
+    def finished(self) -> list[tuple[Job, Result | LostJob]]:
         """Return the results that are available now, without waiting."""
         while not self._messages.empty():
             self._take()
@@ -255,13 +257,13 @@ class Pool(Generic[Job, Result]):
 def serve() -> None:
     """Run the main loop of a worker process: execute jobs until the input is closed or the parent dies."""
     questions, answers = os.fdopen(os.dup(0), "rb", 0), os.fdopen(os.dup(1), "wb", 0)
-    lifeline.end_with(questions.fileno())
+    lifeline.exit_when_pipe_closes(questions.fileno())
     nothing = os.open(os.devnull, os.O_RDWR)
     for number in (0, 1, 2):
         os.dup2(nothing, number)
     try:
         sys.path[:], taken, prepare = _receive(questions)
-        own_names.take(taken)
+        own_names.apply_shadowing(taken)
         do = pickle.loads(prepare)()  # noqa: S301 - from our own parent
         _send(answers, (None, None))
         while True:

@@ -20,7 +20,7 @@ def command(code: str, *arguments: str) -> list[str]:
     return [sys.executable, "-P", "-c", _BOOT + code, str(PACKAGE_ROOT.resolve().parent), *arguments]
 
 
-def places() -> list[str]:
+def module_search_path() -> list[str]:
     """Return the directories of this process's module search path, as absolute paths.
 
     A child appends them to its own path, so that they cannot shadow the modules that it loads at its start.

@@ -17,7 +17,7 @@ _current_cpu: Final = libc.function("sched_getcpu")
 
 
 @contextlib.contextmanager
-def on_one_processor(others: Sequence[int]) -> Iterator[None]:
+def pin_to_one_cpu(others: Sequence[int]) -> Iterator[None]:
     """Pin this thread and the processes ``others`` to the current CPU core during the block, if that is possible.
 
     Do not start a thread or process in the block, because it would stay pinned. Keep the block short and re-enter it,

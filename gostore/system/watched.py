@@ -15,7 +15,7 @@ def is_notebook() -> bool:
     return type(sys.stderr).__module__.startswith("ipykernel")
 
 
-def is_watched() -> bool:
+def is_interactive() -> bool:
     """Return whether stderr is interactive: a terminal or a notebook."""
     return sys.stderr.isatty() or is_notebook()
 

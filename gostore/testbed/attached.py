@@ -12,9 +12,9 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
-from gostore.client.conditions import good_ones
+from gostore.client.conditions import successful_statuses
 from gostore.client.connection import Connection
-from gostore.client.nodes import Life, NodeHandle
+from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.client.receiver import JournalReceiver
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.events import Event
@@ -22,7 +22,7 @@ from gostore.core.twins import Runner, sync_twin
 from gostore.faults import Link, LinkFault
 from gostore.testbed.base import STATUS_TIMEOUT_S
 from gostore.testbed.store import Testbed
-from gostore.testbed.transport import TransportFaults, tell_links
+from gostore.testbed.transport import TransportFaults, send_link_faults
 
 _GONE: Final = ("offline", "left")
 
@@ -34,7 +34,7 @@ class AttachedFaults(TransportFaults):
     """
 
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
-        await tell_links(self._connected(), changed, self._answers, all_tried=True)
+        await send_link_faults(self._connected(), changed, self._answers, all_tried=True)
 
     def _why_not(self, kind: str) -> str:
         return "this program is only connected to the cluster; do it on the machine where the node runs"
@@ -152,7 +152,7 @@ class AttachedCluster(Testbed):
         """Take a status snapshot. Also query members that count as offline only because of an injected partition."""
         on_faulty_links = {name for link in self.faults.links() for name in link}
         to_query = [name for name in self._away if name in on_faulty_links or name in self._cut_off]
-        self._cut_off = list(good_ones(await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)))
+        self._cut_off = list(successful_statuses(await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)))
         return await super()._look()
 
     async def _meet(self, member: str, teller: str) -> None:
@@ -170,8 +170,8 @@ class AttachedCluster(Testbed):
 
     # methods that the base class requires
 
-    def life_of(self, name: str) -> Life:
-        return Life.STOPPED if self._opinions.state_of(name) in _GONE else Life.RUNNING
+    def life_of(self, name: str) -> ProcessState:
+        return ProcessState.STOPPED if self._opinions.state_of(name) in _GONE else ProcessState.RUNNING
 
     def state_of(self, name: str) -> str:
         return self._opinions.state_of(name)

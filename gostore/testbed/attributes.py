@@ -33,7 +33,7 @@ class AttributeChange(NamedTuple):
     values: dict[str, str]
 
 
-class Attributes:
+class AttributeRecorder:
     """Records the attribute changes of all nodes of a cluster by appending them to the list ``changes``."""
 
     def __init__(self, changes: list[AttributeChange]) -> None:
@@ -51,12 +51,12 @@ class Attributes:
         values: Mapping[str, Any] = getattr(app, "__dict__", {})
         changed = {}
         for name, value in values.items():
-            if type(value).__name__ != "Me" and previous.get(name) != (text := glimpse(value)):
+            if type(value).__name__ != "Me" and previous.get(name) != (text := preview_value(value)):
                 changed[name] = previous[name] = text
         self.changes.append(AttributeChange(node, time_s, seq, changed))
 
 
-def glimpse(value: Any) -> str:
+def preview_value(value: Any) -> str:
     """Return a short preview of a value. A large collection is shown by its length and its first items."""
     if isinstance(value, _COLLECTIONS) and len(value) > PARTS_MAX:
         first_items = short(

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check.history import History
-from gostore.client.conditions import Missing, Statuses, good_ones, silent
-from gostore.client.nodes import Life
+from gostore.client.conditions import Missing, Statuses, silent, successful_statuses
+from gostore.client.nodes import ProcessState
 from gostore.client.snapshot import SCHEMA_VERSION
 from gostore.core.errors import BadRequest, NotSupported, RequestFailed, Timeout
 from gostore.core.events import Event
@@ -145,7 +145,7 @@ class ProtocolCluster(Cluster):
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
         why = self._trouble()
-        healthy = not self.faults.active and all(self.life_of(name) is Life.RUNNING for name in self.nodes)
+        healthy = not self.faults.active and all(self.life_of(name) is ProcessState.RUNNING for name in self.nodes)
         if not why and healthy and not self.events.of_kind("send", node=node):
             why = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
         return Timeout("\n".join(filter(None, (f"{node} has not answered {kind} after {timeout_s:g} s", why))))
@@ -175,13 +175,13 @@ class ProtocolCluster(Cluster):
 
     async def totals(self) -> dict[str, Any]:
         """Return the counters of :meth:`statistics`, summed over all nodes."""
-        return added_up((await self.statistics()).values())
+        return sum_statistics((await self.statistics()).values())
 
     totals_sync = sync_twin(totals)
 
     async def attributes(self) -> dict[str, dict[str, str]]:
         """Return the attributes of the user's protocol object on every node, as short strings."""
-        return attributes_in(good_ones(await self._ask_all("status", STATUS_TIMEOUT_S)))
+        return attributes_in(successful_statuses(await self._ask_all("status", STATUS_TIMEOUT_S)))
 
     attributes_sync = sync_twin(attributes)
 
@@ -243,7 +243,7 @@ class ProtocolCluster(Cluster):
         if self._running:
             for name in self.nodes:
                 # its process died without a report
-                if self.life_of(name) is Life.CRASHED and not self._failure_of(name):
+                if self.life_of(name) is ProcessState.CRASHED and not self._failure_of(name):
                     note_failure(f"{name} {self.why_ended(name)}")
         await super().stop()
 
@@ -260,7 +260,7 @@ class ProtocolCluster(Cluster):
         return silent(statuses)
 
     async def _look(self) -> dict[str, Any]:
-        return self._take(good_ones(await self._ask_all("status", STATUS_TIMEOUT_S)))
+        return self._take(successful_statuses(await self._ask_all("status", STATUS_TIMEOUT_S)))
 
     def _recall(self) -> dict[str, Any]:
         return self._take({})
@@ -293,7 +293,7 @@ class ProtocolCluster(Cluster):
             "name": name,
             "state": "online" if life.alive else "offline",
             "alive": life.alive,
-            "paused": life is Life.PAUSED,
+            "paused": life is ProcessState.PAUSED,
             "stale": life.answers and name not in fresh,
             "incarnation": status.get("life", 0),
             "pid": self.pid_of(name),
@@ -323,12 +323,12 @@ def _copied(value: Any) -> Any:
 
 def messages_of(statuses: Any) -> list[dict[str, Any]]:
     """Return the message counts of each message type, summed over all nodes, most frequent type first."""
-    totals = added_up(status.get("figures", {}) for status in statuses)["messages"]
+    totals = sum_statistics(status.get("figures", {}) for status in statuses)["messages"]
     rows = [{"type": label, **row} for label, row in totals.items()]
     return sorted(rows, key=lambda row: (-row["sent"], row["type"]))
 
 
-def added_up(figures: Any) -> dict[str, Any]:
+def sum_statistics(figures: Any) -> dict[str, Any]:
     """Sum the nested statistics dictionaries of several nodes, counter by counter."""
     total: dict[str, Any] = {"messages": {}, "requests": {}}
     for node_statistics in figures:
@@ -344,7 +344,7 @@ def _add(total: dict[str, Any], more: Mapping[str, Any]) -> None:
             total[key] = total.get(key, 0) + value
 
 
-def reply_of(node: str, kind: str, ok: bool, value: Any) -> Any:
+def unwrap_reply(node: str, kind: str, ok: bool, value: Any) -> Any:
     """Return the value of a node's reply, or raise :class:`RequestFailed` if the node rejected the request.
 
     An external program rejects a request with an error code, which tells whether the request certainly had no effect.

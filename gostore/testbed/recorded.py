@@ -6,12 +6,12 @@ import sys
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.events import Event
 from gostore.core.slots import PolicySource
 from gostore.protocol.values import pack, short
-from gostore.recordings.notes import NodeFile
-from gostore.recordings.recording import Asked, Happened, Recording
+from gostore.recordings.notes import InputLogFile
+from gostore.recordings.recording import ExternalEvent, RecordedRequest, Recording
 from gostore.trace.export import TESTBED
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ NO_NOTES: Final = "it has left no notes: its release takes none, or its disk was
 
 def recording_of(
     cluster: ProtocolCluster,
-    notes: Iterable[NodeFile],
+    notes: Iterable[InputLogFile],
     until_s: float,
     sources: Mapping[str, PolicySource],
     attributes: Mapping[str, Mapping[str, str]],
@@ -41,7 +41,7 @@ def recording_of(
     names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
     ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.life_of(name) in _ENDED}
     happened = [
-        Happened(event.time_s, event.node, event.kind, _plain({**event.data, **_cause(event)}))
+        ExternalEvent(event.time_s, event.node, event.kind, _plain({**event.data, **_cause(event)}))
         for event in cluster.events.recent(len(cluster.events), kinds=HAPPENED)
         if event.time_s <= until_s and (event.kind != "fault" or event.node == TESTBED)
     ]  # fmt: skip
@@ -56,13 +56,13 @@ def recording_of(
     )  # fmt: skip
 
 
-_ENDED: Final = (Life.STOPPED, Life.KILLED, Life.CRASHED)
+_ENDED: Final = (ProcessState.STOPPED, ProcessState.KILLED, ProcessState.CRASHED)
 
 
-def _request(operation: Operation, until_s: float) -> Asked:
+def _request(operation: Operation, until_s: float) -> RecordedRequest:
     argument = operation.argument
     known = operation.returned_s is not None and operation.returned_s <= until_s
-    return Asked(
+    return RecordedRequest(
         str(operation.process), argument["node"], operation.kind, _packed(argument["args"]), operation.invoked,
         operation.invoked_s or 0.0, operation.outcome.value if known else "info",
         _packed(operation.result if known else None), operation.error if known else "",

@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from gostore.client import conditions
-from gostore.client.conditions import Missing, Statuses, good_ones
+from gostore.client.conditions import Missing, Statuses, successful_statuses
 from gostore.client.consensus import merged_groups
 from gostore.client.files import FsHandle
-from gostore.client.newest import Opinions, newest
-from gostore.client.nodes import Life
+from gostore.client.newest import MemberReports, newest_reporter
+from gostore.client.nodes import ProcessState
 from gostore.client.objects import DbHandle
 from gostore.client.retire import retire
 from gostore.client.snapshot import NodeFacts, snapshot
@@ -22,7 +22,7 @@ from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable, 
 from gostore.core.events import Event
 from gostore.core.twins import Runner, sync_twin
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, Cluster
-from gostore.testbed.trial import CONTENT, Trial, refused
+from gostore.testbed.trial import CONTENT, WriteOutcome, describe_failed_write
 from gostore.usercode.failures import note_failure
 from gostore.usercode.live import policy_source
 
@@ -47,7 +47,7 @@ class Testbed(Cluster):
         super().__init__(name, runner)
         self.fs = FsHandle(runner, self._connected)
         self.db = DbHandle(runner, self._connected)
-        self._opinions = Opinions()
+        self._opinions = MemberReports()
         self._policy_failures: dict[str, tuple[str, str]] = {}
         """Maps each node whose policy raised an exception to (policy, error), until another policy is installed there.
         """
@@ -190,7 +190,7 @@ class Testbed(Cluster):
 
     locate_file_sync = sync_twin(locate_file)
 
-    async def try_write(self, node: str, path: str = "/trial.txt", *, timeout_s: float = 2.0) -> Trial:
+    async def try_write(self, node: str, path: str = "/trial.txt", *, timeout_s: float = 2.0) -> WriteOutcome:
         """Try to write a small file through one node only, and return the outcome with a one-sentence summary.
 
         The result is truthy if the file was written. A timeout or an unavailable cluster is reported in the result.
@@ -201,8 +201,8 @@ class Testbed(Cluster):
         except GoStoreError as error:
             if node not in self.nodes or not self.life_of(node).answers or not isinstance(error, Unavailable | Timeout):
                 raise
-            return refused(node, error, await self.snapshot())
-        return Trial(True, f"{node} has written the file.")
+            return describe_failed_write(node, error, await self.snapshot())
+        return WriteOutcome(True, f"{node} has written the file.")
 
     try_write_sync = sync_twin(try_write)
 
@@ -210,7 +210,7 @@ class Testbed(Cluster):
         """Return the URL of a running node's REST interface. Raises :class:`Unavailable` if there is none."""
         for name in self.nodes:
             url = self.rest_url_of(name)
-            if url is not None and self.life_of(name) is Life.RUNNING:
+            if url is not None and self.life_of(name) is ProcessState.RUNNING:
                 return url
         raise Unavailable("no running node has a REST interface")
 
@@ -220,7 +220,7 @@ class Testbed(Cluster):
 
     async def _look_closely(self) -> dict[str, Any]:
         # Raft groups are queried only for display. The final snapshot at shutdown uses the last known ones.
-        replies = good_ones(await self._ask_all("groups", STATUS_TIMEOUT_S))
+        replies = successful_statuses(await self._ask_all("groups", STATUS_TIMEOUT_S))
         self._groups.update(replies)
         self._groups_fresh = list(replies)
         return await self._look()
@@ -229,7 +229,7 @@ class Testbed(Cluster):
         return self._take({})
 
     async def _look(self) -> dict[str, Any]:
-        fresh = good_ones(await self._ask_all("status", STATUS_TIMEOUT_S))
+        fresh = successful_statuses(await self._ask_all("status", STATUS_TIMEOUT_S))
         await self._refresh_arcs(fresh)
         return self._take(fresh)
 
@@ -243,7 +243,7 @@ class Testbed(Cluster):
                 NodeFacts(
                     name,
                     life.alive or name in self._cut_off,
-                    life is Life.PAUSED,
+                    life is ProcessState.PAUSED,
                     self.pid_of(name),
                     shown,
                     self.rest_url_of(name),
@@ -262,7 +262,7 @@ class Testbed(Cluster):
 
     async def _refresh_arcs(self, statuses: Mapping[str, dict[str, Any]]) -> None:
         """Update the cached ring arcs from the node with the newest view, if the epoch or the placement changed."""
-        name = newest(statuses)
+        name = newest_reporter(statuses)
         if name is None:
             return
         version = (statuses[name]["epoch"], statuses[name]["placement"])

@@ -23,10 +23,10 @@ class TransportFaults(Faults):
         self._answers = answers
 
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
-        await tell_links(self._connected(), changed, self._answers)
+        await send_link_faults(self._connected(), changed, self._answers)
 
 
-async def tell_links(
+async def send_link_faults(
     connection: Connection,
     links: Mapping[Link, LinkFault],
     answers: Callable[[str], bool],

@@ -12,7 +12,7 @@ CONTENT: Final = b"written alone"
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class WriteOutcome:
     """The outcome of a test write through one node. It is truthy if the file was written.
 
     ``written`` is None if the outcome is unknown. ``sentence`` is a summary for the user.
@@ -28,7 +28,7 @@ class Trial:
         return self.sentence
 
 
-def refused(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> Trial:
+def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> WriteOutcome:
     """Describe a failed test write: how many voters ``node`` can reach, and whether the file may have been written.
 
     ``seen`` is a snapshot of the cluster.
@@ -36,7 +36,7 @@ def refused(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> Trial:
     voters = len(seen["nodes"])
     reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)
     outcome = "Nothing was written" if error.definite else "It cannot say whether the file was written"
-    return Trial(
+    return WriteOutcome(
         False if error.definite else None,
         f"{node} refuses: it reaches {reached} of {voters} voters, itself included. {outcome}.",
     )

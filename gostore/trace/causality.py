@@ -43,14 +43,14 @@ class Causality:
 
     def __init__(self, events: Iterable[Event]) -> None:
         lines = _lines(events)
-        causes = _Causes(lines)
+        causes = _CauseResolver(lines)
         self.events: list[Event] = []
         self._index: dict[Key, int] = {}
         self._program: list[int] = []
         self._cause: list[int] = []
         self._merge(lines, causes)
 
-    def _merge(self, lines: dict[str, list[Event]], causes: _Causes) -> None:
+    def _merge(self, lines: dict[str, list[Event]], causes: _CauseResolver) -> None:
         """Sort the events topologically: repeatedly take the earliest next event of any node whose cause is taken."""
         at = dict.fromkeys(lines, 0)
         before = dict.fromkeys(lines, NONE)
@@ -157,7 +157,7 @@ class Causality:
             yield event, clock
 
 
-class _Causes:
+class _CauseResolver:
     """Resolves the ``cause`` field of an event, a pair (node, number), to the event that it refers to."""
 
     def __init__(self, lines: dict[str, list[Event]]) -> None:

@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 from gostore.core.events import CATEGORIES, Event
 from gostore.trace.causality import Causality
-from gostore.trace.files import plain
+from gostore.trace.files import encode_json_fallback
 
 SHIVIZ_REGEX: Final = r"(?<time>\S+) (?<kind>\S+) (?<event>.*)\n(?<host>\S+) (?<clock>\{.*\})"
 
@@ -49,13 +49,13 @@ def shiviz_lines(causality: Causality) -> Iterator[str]:
     for event, clock in causality.clocks():
         # The node's own component comes first, because readers look for it.
         own = {event.node: clock[event.node]} | {node: clock[node] for node in sorted(clock)}
-        yield f"{event.time_s:.6f} {event.kind} {sentence(event)}"
+        yield f"{event.time_s:.6f} {event.kind} {format_event_line(event)}"
         yield f"{_host(event.node)} {json.dumps({_host(node): count for node, count in own.items()})}"
 
 
-def sentence(event: Event) -> str:
+def format_event_line(event: Event) -> str:
     """Format an event as one line: its kind, then its fields as JSON."""
-    fields = json.dumps(dict(event.data), default=plain, ensure_ascii=False)
+    fields = json.dumps(dict(event.data), default=encode_json_fallback, ensure_ascii=False)
     # JSON does not escape these two Unicode line separators, which the `.` in ShiViz's regular expression does not
     # match.
     fields = fields.replace("\u2028", r"\u2028").replace("\u2029", r"\u2029")
@@ -80,7 +80,7 @@ def perfetto_json(causality: Causality) -> str:
         "displayTimeUnit": "ms",
         "otherData": {"source": "GoStore journal", "events": len(causality)},
     }
-    return json.dumps(trace, default=plain)
+    return json.dumps(trace, default=encode_json_fallback)
 
 
 def trace_events(causality: Causality) -> Iterator[dict[str, Any]]:

@@ -30,7 +30,7 @@ def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> Non
         file.write(json.dumps({"format": FORMAT, "version": VERSION, **header}) + "\n")
         for event in events:
             fields = dict(zip(_FIELDS, event.to_wire(), strict=True))
-            file.write(json.dumps(fields, default=plain) + "\n")
+            file.write(json.dumps(fields, default=encode_json_fallback) + "\n")
 
 
 def read(path: Path) -> tuple[dict[str, Any], list[Event]]:
@@ -50,7 +50,7 @@ def read(path: Path) -> tuple[dict[str, Any], list[Event]]:
     return header, events
 
 
-def plain(value: Any) -> Any:
+def encode_json_fallback(value: Any) -> Any:
     """Convert a value that JSON cannot encode to a string: hexadecimal digits for bytes, otherwise ``str(value)``."""
     return bytes(value).hex() if isinstance(value, bytes | bytearray | memoryview) else str(value)
 

@@ -24,7 +24,7 @@ from gostore.core.twins import Runner, SyncTwins, sync_twin
 from gostore.lazy_views import load_view
 from gostore.trace import files, tables
 from gostore.trace.causality import Causality
-from gostore.trace.kept import KeptEvents, Message, event_of
+from gostore.trace.kept import EventBuffer, Message, event_of
 
 EVENTS_KEPT_MAX: Final = 200_000
 """Maximum number of events in a journal; beyond it the oldest are dropped. A higher limit keeps a longer history and
@@ -51,14 +51,14 @@ class Gap:
 
 
 @dataclass(slots=True)
-class _Feed:
+class _SubscriptionProgress:
     """The progress of one subscription at one node: the incarnation, and the last sequence number received."""
 
     incarnation: int
     upto: int
 
 
-class _Nowhere:
+class _OfflineRunner:
     """A stub runner for a journal that was loaded from a file. It rejects every attempt to wait for events."""
 
     async def run(self, coroutine: Coroutine[Any, Any, Any], /) -> NoReturn:
@@ -78,13 +78,13 @@ class Journal(SyncTwins):
 
     def __init__(self, runner: Runner, *, kept_max: int = EVENTS_KEPT_MAX) -> None:
         self._runner = runner
-        self._kept = KeptEvents(kept_max)
+        self._kept = EventBuffer(kept_max)
         self.append_message: Callable[[Message], None] = self._kept.add_message
         """Fast path for adding a ``send`` or ``recv`` of a simulated node; see :meth:`trim`. This attribute is rebound
         whenever the subscribers change.
         """
         self._gaps: deque[Gap] = deque(maxlen=GAPS_KEPT_MAX)
-        self._feeds: dict[tuple[str, str], _Feed] = {}
+        self._feeds: dict[tuple[str, str], _SubscriptionProgress] = {}
         self._subscribers: dict[int, tuple[Callable[[Event], None], Container[str]]] = {}
         self._callbacks: dict[str, tuple[Callable[[Event], None], ...]] = dict.fromkeys(KINDS, ())
         """Maps each kind of event to the callbacks that subscribe to it."""
@@ -101,7 +101,7 @@ class Journal(SyncTwins):
         """Record that a subscription has started at a node and covers its events after number ``seq``."""
         feed = self._feeds.get((subscription, node))
         if feed is None or feed.incarnation < incarnation:
-            self._feeds[subscription, node] = _Feed(incarnation, seq)
+            self._feeds[subscription, node] = _SubscriptionProgress(incarnation, seq)
 
     def deliver(
         self, subscription: str, node: str, incarnation: int, after: int, upto: int, sampled: int, events: list[Any]
@@ -118,7 +118,7 @@ class Journal(SyncTwins):
         if feed is not None and incarnation < feed.incarnation:
             return
         if feed is None or feed.incarnation < incarnation:
-            feed = self._feeds[subscription, node] = _Feed(incarnation, after)
+            feed = self._feeds[subscription, node] = _SubscriptionProgress(incarnation, after)
         if after > feed.upto:
             self._gaps.append(Gap(node, incarnation, feed.upto, after, "the node's buffer was full"))
         for event in batch:
@@ -249,7 +249,7 @@ class Journal(SyncTwins):
         or category.
         """
         causality = self.causality()
-        indexes = places_in(causality, kinds, nodes, categories, since_s, until_s)
+        indexes = select_indexes(causality, kinds, nodes, categories, since_s, until_s)
         return [causality.events[index] for index in indexes]
 
     def table(
@@ -270,7 +270,7 @@ class Journal(SyncTwins):
         if pandas is not installed.
         """
         causality = self.causality()
-        indexes = places_in(causality, kinds, nodes, categories, since_s, until_s)
+        indexes = select_indexes(causality, kinds, nodes, categories, since_s, until_s)
         return tables.table(causality, indexes, plain=plain)
 
     # files
@@ -289,7 +289,7 @@ class Journal(SyncTwins):
         Raises ``OSError``, and a :class:`BadRequest` that names the faulty line.
         """
         header, events = files.read(Path(path))
-        journal = cls(_Nowhere(), kept_max=len(events))
+        journal = cls(_OfflineRunner(), kept_max=len(events))
         journal._kept.restore(events, max(header["position"], len(events)))
         journal._gaps.extend(Gap(*gap) for gap in header["gaps"])
         journal.sampled = header["sampled"]
@@ -362,7 +362,7 @@ class Journal(SyncTwins):
         return "Journal()" if self.complete else "Journal(incomplete)"
 
 
-def places_in(
+def select_indexes(
     causality: Causality,
     kinds: Iterable[str] = (),
     nodes: Iterable[str] | None = None,

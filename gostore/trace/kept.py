@@ -35,7 +35,7 @@ from a file can be pickled.
 """
 
 
-class KeptEvents:
+class EventBuffer:
     """A buffer of the latest ``size_max`` events. Callers of ``add_message`` must call :meth:`trim` periodically."""
 
     def __init__(self, size_max: int) -> None:

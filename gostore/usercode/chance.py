@@ -17,7 +17,7 @@ from types import CodeType, ModuleType
 from typing import Any, Final
 
 from gostore.usercode.module_origin import imported
-from gostore.usercode.standins import StandIn, Twin
+from gostore.usercode.standins import ProxyClassMeta, ProxyModule
 
 SEED_BITS: Final = 128
 """The size, in bits, of the seed that a generator gets from the node when the user creates it without one."""
@@ -25,7 +25,7 @@ SEED_BITS: Final = 128
 _FUNCTIONS: Final = [name for name in random.__all__ if name[0].islower()]
 
 
-def exported(function: object) -> tuple[str, str] | None:
+def find_random_export(function: object) -> tuple[str, str] | None:
     """Return the (module, name) under which ``random``, ``secrets`` or ``numpy.random`` exports ``function``, or None.
 
     A function such as ``random.random`` is a bound method, so it does not record its module.
@@ -53,11 +53,11 @@ def random_module(rng: Any, loading: Callable[[], object], entropy: Any) -> Modu
     own["Random"] = _random_class(rng)
     if entropy is not None:
         own["SystemRandom"] = _system_random(entropy)
-    return StandIn(random, **own)
+    return ProxyModule(random, **own)
 
 
 def _random_class(rng: Any) -> type:
-    class Random(random.Random, metaclass=Twin, of=random.Random):
+    class Random(random.Random, metaclass=ProxyClassMeta, of=random.Random):
         def seed(self, a: Any = None, version: int = 2) -> None:
             super().seed(rng.getrandbits(SEED_BITS) if a is None else a, version)
 
@@ -68,7 +68,7 @@ def _random_class(rng: Any) -> type:
 
 
 def _system_random(rng: Any) -> type:
-    class SystemRandom(random.SystemRandom, metaclass=Twin, of=random.SystemRandom):
+    class SystemRandom(random.SystemRandom, metaclass=ProxyClassMeta, of=random.SystemRandom):
         random = rng.random
         getrandbits = rng.getrandbits
         randbytes = rng.randbytes
@@ -103,10 +103,10 @@ def os_module(rng: Any) -> ModuleType:
     def urandom(size: int, *_: int) -> bytes:
         return rng.getrandbits(8 * size).to_bytes(size, "big") if size else b""
 
-    return StandIn(os, urandom=urandom, **({"getrandom": urandom} if hasattr(os, "getrandom") else {}))
+    return ProxyModule(os, urandom=urandom, **({"getrandom": urandom} if hasattr(os, "getrandom") else {}))
 
 
-def loaded_anew(name: str, builtins: dict[str, Any]) -> ModuleType:
+def load_fresh_module(name: str, builtins: dict[str, Any]) -> ModuleType:
     """Execute a fresh copy of the module ``secrets`` or ``uuid`` with ``builtins``, so that it uses the node's
     randomness.
     """
@@ -134,7 +134,7 @@ _SEEDED: Final = ("SeedSequence", "MT19937", "PCG64", "PCG64DXSM", "Philox", "SF
 """The classes of ``numpy.random`` that seed themselves from the operating system unless they are given a seed."""
 
 
-class NumpyRandom(StandIn):
+class NumpyRandom(ProxyModule):
     """A node's replacement for ``numpy.random``. Its module-level functions share one generator, as in NumPy."""
 
     def __init__(self, rng: Any, loading: Callable[[], object]) -> None:
@@ -168,7 +168,7 @@ class NumpyRandom(StandIn):
 
 
 def _random_state(module: Any, rng: Any) -> type:
-    class RandomState(module.RandomState, metaclass=Twin, of=module.RandomState):  # type: ignore[misc]
+    class RandomState(module.RandomState, metaclass=ProxyClassMeta, of=module.RandomState):  # type: ignore[misc]
         def __init__(self, seed: Any = None) -> None:
             # NumPy reads system entropy even when it is given a seed, so pass it a ready-made bit generator.
             generator = seed if hasattr(seed, "capsule") else module.MT19937(0)
@@ -189,18 +189,18 @@ def _seeded(original: Any, rng: Any) -> type:
         seeds = args[:1] or tuple(options.pop(name) for name in ("seed", "entropy") if name in options)
         return (rng.getrandbits(SEED_BITS) if not seeds or seeds[0] is None else seeds[0], *args[1:])
 
-    class Seeded(original, metaclass=Twin, of=original):  # type: ignore[misc]  # the base is dynamic
+    class SeededGenerator(original, metaclass=ProxyClassMeta, of=original):  # type: ignore[misc]  # the base is dynamic
         def __new__(cls, *args: Any, **options: Any) -> Any:
-            if cls is Seeded:
+            if cls is SeededGenerator:
                 return original(*completed(args, options), **options)
             return super().__new__(cls)
 
         def __init__(self, *args: Any, **options: Any) -> None:
             super().__init__(*completed(args, options), **options)
 
-    return Seeded
+    return SeededGenerator
 
 
 def numpy_module(rng: Any, loading: Callable[[], object]) -> ModuleType:
     """Return a node's replacement for ``numpy``, in which only ``numpy.random`` differs."""
-    return StandIn(imported("numpy"), random=NumpyRandom(rng, loading))
+    return ProxyModule(imported("numpy"), random=NumpyRandom(rng, loading))

@@ -14,7 +14,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final
 
-from gostore.usercode.standins import StandIn, Twin
+from gostore.usercode.standins import ProxyClassMeta, ProxyModule
 
 EPOCH_S: Final = 1_767_225_600.0
 """The Unix time at virtual time 0, 2026-01-01T00:00:00Z. Any constant works; a recent one gives plausible dates."""
@@ -50,7 +50,7 @@ class Clock:
 
 def time_module(clock: Clock, sleep: Callable[[float], None]) -> ModuleType:
     """Return a node's replacement for the ``time`` module, which reads ``clock`` and uses the given ``sleep``."""
-    return StandIn(_time, sleep=sleep, **functions_of(clock))
+    return ProxyModule(_time, sleep=sleep, **functions_of(clock))
 
 
 def functions_of(clock: Clock) -> dict[str, Callable[..., Any]]:
@@ -135,7 +135,7 @@ def datetime_module(clock: Clock) -> ModuleType:
             return float(through(_time.time))
         return clock.begun_s + clock.wall_s()
 
-    class Date(_datetime.date, metaclass=Twin, of=_datetime.date):
+    class Date(_datetime.date, metaclass=ProxyClassMeta, of=_datetime.date):
         def __new__(cls, *args: Any, **options: Any) -> Any:
             return _datetime.date(*args, **options) if cls is Date else super().__new__(cls, *args, **options)
 
@@ -143,7 +143,7 @@ def datetime_module(clock: Clock) -> ModuleType:
         def today(cls) -> Any:
             return cls.fromtimestamp(now_s())
 
-    class Datetime(_datetime.datetime, metaclass=Twin, of=_datetime.datetime):
+    class Datetime(_datetime.datetime, metaclass=ProxyClassMeta, of=_datetime.datetime):
         # Instances belong to the standard class, so they can be pickled and compared anywhere.
         def __new__(cls, *args: Any, **options: Any) -> Any:
             if cls is Datetime:
@@ -162,4 +162,4 @@ def datetime_module(clock: Clock) -> ModuleType:
         def utcnow(cls) -> Any:
             return cls.now(_datetime.UTC).replace(tzinfo=None)
 
-    return StandIn(_datetime, date=Date, datetime=Datetime)
+    return ProxyModule(_datetime, date=Date, datetime=Datetime)

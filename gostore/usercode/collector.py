@@ -26,15 +26,15 @@ from typing import Any, Final, NewType, TypeVar
 
 from gostore.compat.aliases import released_name
 from gostore.core.errors import PolicyError
-from gostore.usercode.chance import exported, is_generator
+from gostore.usercode.chance import find_random_export, is_generator
 from gostore.usercode.clocks import VIRTUAL
 from gostore.usercode.compare import CACHED, closed_over, decorators_make, functions_of, is_part, layers_of, scope_of
-from gostore.usercode.filled import filled, results_in
+from gostore.usercode.filled import results_in, substitute_expressions
 from gostore.usercode.loader import made_again
-from gostore.usercode.moments import moment_of
-from gostore.usercode.names import OF_EVERY_MODULE, global_names, mangled, names_read, used_at_once
-from gostore.usercode.places import Places
-from gostore.usercode.plain import NOTHING, is_plain, written
+from gostore.usercode.moments import find_clock_reading
+from gostore.usercode.names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
+from gostore.usercode.places import AliasTable
+from gostore.usercode.plain import NOTHING, format_literal, is_plain
 from gostore.usercode.texts import Definition, assigned_in, definition_of, how_to_reload, why_missing
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
@@ -76,7 +76,7 @@ _NESTED: Final = "if True:\n"
 _FUTURE: Final = "from __future__ import annotations"
 
 
-class Stays(Exception):
+class NotSerializable(Exception):
     """A value cannot be serialized as source code, so it cannot be sent to a node."""
 
 
@@ -89,7 +89,7 @@ def source_of_value(value: Any, name: str) -> tuple[str, Iterable[str]]:
     user = value if isinstance(value, type | types.FunctionType) else type(value)
     try:
         expression = collector.expression(value, user, name)
-    except Stays:
+    except NotSerializable:
         raise PolicyError(_unserializable(name, value)) from None
     return f"{reference_to(made_again)}({collector.text()!r}, {expression!r}, __builtins__)", collector.modules
 
@@ -117,7 +117,7 @@ class Collector:
         """The stack of classes and functions being defined. Their dependencies are emitted before their own source."""
         self._awaits = False
         """Whether the current expression refers to a class or function that is still being defined."""
-        self.places = Places()
+        self.places = AliasTable()
         self._later: list[str] = []
         """The statements that are deferred until the classes and functions that they refer to have been defined."""
         self._making: dict[int, str] = {}
@@ -158,7 +158,7 @@ class Collector:
         self._uses[name or thing.__name__] = used = _used_by(definition)
         if any(isinstance(part, ast.ImportFrom) and part.level for part in ast.walk(definition.node)):
             used |= {"__package__"}
-        self._runs |= used & used_at_once(definition.node) - {
+        self._runs |= used & definition_time_names(definition.node) - {
             base.__name__ for base in getattr(thing, "__bases__", ()) if _has_no_hooks(base)
         }
         for each in sorted(used - {thing.__name__} - closed.keys()):
@@ -239,7 +239,7 @@ class Collector:
                     replacements[expression] = self.expression(
                         value, thing, f"{thing.__name__}_{len(replacements)}".strip("<>")
                     )
-                except Stays:
+                except NotSerializable:
                     raise PolicyError(
                         f"{thing.__name__} uses {_unserializable(ast.unparse(expression), value)}"
                     ) from None
@@ -247,11 +247,11 @@ class Collector:
             for decorator in getattr(part, "decorator_list", ()):
                 if not gone.isdisjoint(names_read(decorator)):  # the decorator's result is assigned separately
                     replacements[decorator] = "lambda it: it"
-        return filled(definition, replacements) if replacements else definition
+        return substitute_expressions(definition, replacements) if replacements else definition
 
     def _without_late(self, thing: Any, definition: Definition, scope: Mapping[str, Any]) -> Definition:
         """Return the definition without decorators that register it in an object, such as ``@app.route("put")``."""
-        late = self._late & _used_by(definition) & used_at_once(definition.node)
+        late = self._late & _used_by(definition) & definition_time_names(definition.node)
         replacements: dict[ast.expr, str] = {}
         inside = definition.node.body if isinstance(definition.node, ast.ClassDef) else []
         for part in (definition.node, *inside) if late else ():
@@ -261,8 +261,8 @@ class Collector:
             for decorator in getattr(part, "decorator_list", ()) if is_bare else ():
                 if not late.isdisjoint(names_read(decorator)):
                     replacements[decorator] = "lambda it: it"
-        definition = filled(definition, replacements) if replacements else definition
-        for name in sorted(late & used_at_once(definition.node)):
+        definition = substitute_expressions(definition, replacements) if replacements else definition
+        for name in sorted(late & definition_time_names(definition.node)):
             raise PolicyError(f"{thing.__name__} is made with {name!r}, which holds it; use a dictionary or list there")
         return definition
 
@@ -313,7 +313,7 @@ class Collector:
             self._define(statement)
             if is_plain(value):
                 self._given[path] = statement
-        except Stays:
+        except NotSerializable:
             if name in {each for function in functions_of(thing) for each in function.__code__.co_names}:
                 raise PolicyError(_unserializable(path, value)) from None
         self._awaits = awaited
@@ -328,7 +328,7 @@ class Collector:
         defined = value if isinstance(value, type) else _undecorated(value, name) if callable(value) else None
         if isinstance(value, types.ModuleType):
             self._import(f"import {released_name(value.__name__)[0]} as {name}", value.__name__, user, name)
-        elif isinstance(defined, type | types.FunctionType) and not exported(value) and is_local(value):
+        elif isinstance(defined, type | types.FunctionType) and not find_random_export(value) and is_local(value):
             original = defined.__name__
             is_free = self._seen.get(original, scope_of(user).get(original, value)) is value
             if (call := _made_by_call(value)) is not None:
@@ -383,10 +383,10 @@ class Collector:
         """
         try:
             expression = self.expression(value, user, name)
-        except Stays:
+        except NotSerializable:
             raise PolicyError(f"{user.__name__} uses {_unserializable(repr(name), value)}") from None
         scope = scope_of(user)
-        moment = moment_of(name, user, scope)
+        moment = find_clock_reading(name, user, scope)
         if moment is None:
             return expression
         for part in ast.walk(moment[0]):
@@ -395,7 +395,7 @@ class Collector:
         return f"{ast.unparse(moment[0])} if {VIRTUAL!r} in __builtins__ else {expression}"
 
     def expression(self, value: Any, user: Any, name: str) -> str:
-        """Return an expression that recreates ``value`` on a node, or raise :class:`Stays` if there is none.
+        """Return an expression that recreates ``value`` on a node, or raise :class:`NotSerializable` if there is none.
 
         ``name`` is used if the value is an anonymous function.
         """
@@ -414,7 +414,7 @@ class Collector:
             self._awaits |= alias.is_late
             return alias.text
         if is_plain(value) and not self.places.holds(value):
-            return written(value)
+            return format_literal(value)
         if kind in (list, tuple, set, frozenset):
             return f"{kind.__name__}([{each(value)}])"
         if kind is dict:
@@ -439,7 +439,7 @@ class Collector:
         if isinstance(value, enum.Enum):
             return f"{each([kind])}({each([value.value])})"
         if _is_importable(kind.__module__) and not self.places.holds(value):
-            with contextlib.suppress(Stays):  # `defaultdict(lambda: 1)`
+            with contextlib.suppress(NotSerializable):  # `defaultdict(lambda: 1)`
                 return self._packed(value)
         return self._object(value, each)
 
@@ -450,12 +450,12 @@ class Collector:
         try:
             reduced: tuple[Any, ...] | str = value.__reduce_ex__(2)
         except TypeError:
-            raise Stays from None
+            raise NotSerializable from None
         if isinstance(reduced, str):  # pickled only by reference to its name
-            raise Stays
+            raise NotSerializable
         function, args, state, items, pairs, *_ = (*reduced, None, None, None)
         if is_generator(value):
-            raise Stays
+            raise NotSerializable
         expression = f"{each([function])}({each(args)})"
         if (base := base_with_arguments(value, function)) is not None:
             expression = (
@@ -479,21 +479,21 @@ class Collector:
             return f"__import__('typing').TypeVar({value.__name__!r})"
         homes: dict[str, None] = {}
 
-        class Opened(pickle.Unpickler):
+        class ModuleRecordingUnpickler(pickle.Unpickler):
             def find_class(self, module: str, name: str) -> Any:
                 if released_name(module, name) != (module, name):
-                    raise Stays  # Nodes of the last release could not unpickle it.
+                    raise NotSerializable  # Nodes of the last release could not unpickle it.
                 homes[module] = None
                 return super().find_class(module, name)
 
         try:
             data = pickle.dumps(value, protocol=4)
-            Opened(io.BytesIO(data)).load()
+            ModuleRecordingUnpickler(io.BytesIO(data)).load()
         except Exception:  # pickling runs the class's own code, which may raise anything
-            raise Stays from None
+            raise NotSerializable from None
         # A copy of a random generator would give all nodes the same numbers.
         if any(home.startswith(("random", "numpy.random")) or not _is_importable(home) for home in homes):
-            raise Stays
+            raise NotSerializable
         self.modules.update(homes)
         return f"__import__('pickle').loads({data!r})"
 
@@ -581,7 +581,7 @@ def _unserializable(name: str, value: object) -> str:
 
 def _home_of(value: Any) -> tuple[str, str] | None:
     """Return the (module, name) from which a library object can be imported, or None if there is none."""
-    module, name = exported(value) or (getattr(value, "__module__", None), getattr(value, "__name__", None))
+    module, name = find_random_export(value) or (getattr(value, "__module__", None), getattr(value, "__name__", None))
     if module == "__main__" or not isinstance(module, str) or not isinstance(name, str):
         return None
     attribute = getattr(sys.modules.get(module), name, None)
@@ -646,9 +646,10 @@ def _made_by_call(value: Any) -> str | None:
         defaults = tuple(vars(value)["_field_defaults"].values())
         if is_plain(defaults):
             fields = vars(value)["__match_args__"]
-            return f"__import__('collections').namedtuple({value.__name__!r}, {fields}, defaults={written(defaults)})"
+            arguments = f"{value.__name__!r}, {fields}, defaults={format_literal(defaults)}"
+            return f"__import__('collections').namedtuple({arguments})"
     if issubclass(value, enum.Enum):
         members = {name: member.value for name, member in value.__members__.items()}
         if is_plain(members):
-            return f"__import__('enum').{value.__bases__[0].__name__}({value.__name__!r}, {written(members)})"
+            return f"__import__('enum').{value.__bases__[0].__name__}({value.__name__!r}, {format_literal(members)})"
     return None

@@ -21,7 +21,7 @@ from importlib.machinery import SourceFileLoader, SourcelessFileLoader
 from typing import Any, Final
 from zipimport import zipimporter
 
-from gostore.usercode.module_origin import GIVEN, home_of, is_nodes_own
+from gostore.usercode.module_origin import GIVEN, home_of, is_replaced_on_node
 from gostore.usercode.names import bound_in, codes_in, named_by, names_in, names_read, statements
 from gostore.usercode.plain import NOTHING, is_plain, same_value
 
@@ -212,14 +212,16 @@ def changes_in(
     values: dict[str, Any] = {}
     untold: dict[str, Any] = {}
     contradictions = 0
-    for name, expression in given_in(body).items():
+    for name, expression in assignments_in(body).items():
         expected, actual = value_of(expression, scope), live.get(name, NOTHING)
         if expected is not NOTHING:
             if not same_value(expected, actual):
                 contradictions += 1
                 values[name] = actual
         elif (
-            is_plain(actual) and anew_in(expression, scope).isdisjoint(anew) and len(repr(actual)) <= COMPUTED_SIZE_MAX
+            is_plain(actual)
+            and per_node_modules_in(expression, scope).isdisjoint(anew)
+            and len(repr(actual)) <= COMPUTED_SIZE_MAX
         ):
             values[name] = actual
         elif actual is not NOTHING:
@@ -227,7 +229,7 @@ def changes_in(
     return Changes(values, contradictions, untold)
 
 
-def given_in(body: Iterable[ast.AST]) -> dict[str, ast.expr]:
+def assignments_in(body: Iterable[ast.AST]) -> dict[str, ast.expr]:
     """Return each name that the statements assign, mapped to the last expression assigned to it."""
     return {
         name: value
@@ -238,12 +240,12 @@ def given_in(body: Iterable[ast.AST]) -> dict[str, ast.expr]:
     }
 
 
-def anew_in(expression: ast.AST, scope: Mapping[str, Any]) -> set[str]:
+def per_node_modules_in(expression: ast.AST, scope: Mapping[str, Any]) -> set[str]:
     """Return the modules used by an expression, such as ``random``, that would give it a different value on a node."""
     parts = [*ast.walk(expression)]
     names = {getattr(part, "attr", getattr(part, "id", "")) for part in parts}
     homes = {home_of(scope.get(name)) for name in names}
-    return {home.partition(".")[0] for home in homes if is_nodes_own(home, names)}
+    return {home.partition(".")[0] for home in homes if is_replaced_on_node(home, names)}
 
 
 def _names_given(target: ast.expr, value: ast.expr) -> Iterator[tuple[str, ast.expr]]:
@@ -329,7 +331,9 @@ def _defaults(function: types.FunctionType, node: Any, scope: Mapping[str, Any])
             wanted is NOTHING or same_value(wanted, value) for wanted, value in zip(expected, actual, strict=False)
         ]
         fits = len(texts) == len(actual) and all(matches)
-        if is_plain(held) and not (fits and (NOTHING not in expected or any(anew_in(text, scope) for text in texts))):
+        if is_plain(held) and not (
+            fits and (NOTHING not in expected or any(per_node_modules_in(text, scope) for text in texts))
+        ):
             values[attribute] = held
             contradictions += not fits
     own = {name: value for name, value in vars(function).items() if name[:2] != "__" and is_plain(value)}
@@ -390,12 +394,12 @@ class _Attributes:
         The source does not show which branch ran.
         """
         parts = [part for part in self._node.body if not isinstance(part, NAMED) and [*statements(part)]]
-        assignments = given_in(statements(self._node, inside=False))
+        assignments = assignments_in(statements(self._node, inside=False))
         return {
             name: self._live[name]
             for name in dict.fromkeys(name for part in parts for name in bound_in(part))
             if is_plain(self._live.get(name, NOTHING))
-            and (name not in assignments or anew_in(assignments[name], self._scope).isdisjoint(GIVEN))
+            and (name not in assignments or per_node_modules_in(assignments[name], self._scope).isdisjoint(GIVEN))
         }
 
     def _has_bases(self) -> bool:

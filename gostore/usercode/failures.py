@@ -68,7 +68,7 @@ UNREAD: Final = "# Not read: {}, {}\n"
 """A template for a comment in generated source: an undefined name, and the syntax error in the cell that defines it."""
 
 
-def what(error: BaseException, source: str = "") -> str:
+def describe_user_error(error: BaseException, source: str = "") -> str:
     """Return a description of ``error`` without its location, adding a hint for common mistakes."""
     if isinstance(error, SystemExit):
         return f"it called exit({error.code if error.code is not None else ''}); a node runs until it is killed"
@@ -94,11 +94,12 @@ def describe_failure(error: BaseException, source: PolicySource) -> str:
     """Return a message, with the offending line, for an exception raised while loading or calling a user's class."""
     number, text = line_of(error, source)
     if not number:
-        return f"{source.name}: {what(error, source.source)}"
+        return f"{source.name}: {describe_user_error(error, source.source)}"
     location = source.place(number)
     if not location:
-        return f"{source.name}, in what it uses: {what(error, source.source)}\n    | {text}"
-    return f"{source.name}, {location}: {what(error, source.source)}\n    {location.rpartition(' ')[2]} | {text}"
+        return f"{source.name}, in what it uses: {describe_user_error(error, source.source)}\n    | {text}"
+    description = describe_user_error(error, source.source)
+    return f"{source.name}, {location}: {description}\n    {location.rpartition(' ')[2]} | {text}"
 
 
 def failure_facts(source: PolicySource, callback: str, error: BaseException) -> dict[str, Any]:
@@ -108,7 +109,7 @@ def failure_facts(source: PolicySource, callback: str, error: BaseException) -> 
     """
     number, text = line_of(error, source)
     _, line = source.place_of(number)
-    message = what(error, source.source)[:ERROR_CHARACTERS]
+    message = describe_user_error(error, source.source)[:ERROR_CHARACTERS]
     return {"callback": callback, "error": message, "line": line, "text": text.strip()}
 
 

@@ -21,14 +21,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from gostore.usercode.compare import given_in, layers_of
+from gostore.usercode.compare import assignments_in, layers_of
 from gostore.usercode.names import mangled
 from gostore.usercode.texts import Definition
 
 Span = tuple[int, int, int, int]
 
 
-def filled(found: Definition, made: Mapping[ast.expr, str]) -> Definition:
+def substitute_expressions(found: Definition, made: Mapping[ast.expr, str]) -> Definition:
     """Return the definition with each expression in ``made`` replaced by its new source, preserving line numbers."""
     starts = [0, *itertools.accumulate(len(line.encode()) for line in found.lines)]
     text = "".join(found.lines).encode()
@@ -64,7 +64,7 @@ def results_in(thing: Any, node: Any) -> Iterator[tuple[ast.expr, Any]]:
         return
     live = vars(thing)
     yield from zip(node.bases, thing.__bases__, strict=False)
-    for name, expression in given_in(node.body).items():
+    for name, expression in assignments_in(node.body).items():
         if (mangled_name := mangled(f"{thing.__name__}.{name}").rpartition(".")[2]) in live:
             yield expression, live[mangled_name]
     for inner in node.body:

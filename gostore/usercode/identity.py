@@ -45,7 +45,7 @@ FORMER_DIGITS: Final = 12
 """The number of hexadecimal digits in each half of a digest. Rows from earlier releases have only the first half."""
 
 
-class Source:
+class CodeFingerprint:
     """The fingerprint and the dependencies of a function.
 
     ``digest`` is the hash, 24 hexadecimal digits. Its first half is the hash that earlier releases computed, so that
@@ -59,9 +59,11 @@ class Source:
     """
 
     def __init__(self, function: Callable[..., Any], *more: object) -> None:
-        former, whole = _Reader(whole=False), _Reader(whole=True)
+        former, whole = _BytecodeHasher(whole=False), _BytecodeHasher(whole=True)
         called = _called_elsewhere(str(getattr(function, "__module__", None)))
-        there = [_Reader(whole=False, called=called), _Reader(whole=True, called=called)] if called else []
+        there = (
+            [_BytecodeHasher(whole=False, called=called), _BytecodeHasher(whole=True, called=called)] if called else []
+        )
         for thing in (function, *more):
             for reader in (former, whole, *there):
                 reader.add(thing, 0)
@@ -77,13 +79,13 @@ class Source:
 
         Layout affects this hash, but comments do not.
         """
-        reader = _TextReader(whole=True)
+        reader = _SourceHasher(whole=True)
         for thing in self._things:
             reader.add(thing, 0)
         return reader.digest
 
 
-class _Reader:
+class _BytecodeHasher:
     def __init__(self, *, whole: bool, called: Mapping[str, str] = MappingProxyType({})) -> None:
         """Walks the dependencies of a value and feeds them into a SHA-256 hash."""
         self._whole = whole
@@ -237,7 +239,7 @@ class _Reader:
             self.cells[name] = lines
 
 
-class _TextReader(_Reader):
+class _SourceHasher(_BytecodeHasher):
     """Hashes source instead of bytecode, so that the result does not depend on the version of Python."""
 
     def _code(self, code: types.CodeType) -> None:

@@ -22,13 +22,13 @@ class EndlessLoop(RuntimeError):
     """A callback exceeded its step limit, probably because of an infinite loop."""
 
 
-class _Rest:
+class _LimitGuard:
     """The tail of a bounded iterator: raises :class:`EndlessLoop` if the underlying iterator has any value left."""
 
     def __init__(self, values: Iterator[Any]) -> None:
         self._values = values
 
-    def __iter__(self) -> _Rest:
+    def __iter__(self) -> _LimitGuard:
         return self
 
     def __next__(self) -> Any:
@@ -38,7 +38,7 @@ class _Rest:
 
 def _bounded(values: Iterator[Any]) -> Iterator[Any]:
     # This runs entirely in C, as fast as the iterator itself.
-    return itertools.chain(itertools.islice(values, VALUES_MAX), _Rest(values))
+    return itertools.chain(itertools.islice(values, VALUES_MAX), _LimitGuard(values))
 
 
 class _LongRange(Sequence[int]):

@@ -20,7 +20,7 @@ from gostore.core.slots import SLOTS, PolicySource
 from gostore.usercode.failures import describe_failure, line_of
 from gostore.usercode.plain import is_fixed, is_plain, same_value
 from gostore.usercode.shipped import install
-from gostore.usercode.steps import UNCOUNTED, Steps, counted
+from gostore.usercode.steps import UNCOUNTED, StepBudget, insert_step_counting
 
 
 class Code:
@@ -34,7 +34,7 @@ class Code:
         lines = source.source.splitlines(keepends=True)
         linecache.cache[source.filename] = (len(source.source), None, lines, source.filename)  # for tracebacks
         self.modules: dict[str, Any] = {}
-        """The cache of compiled user modules that all nodes of this class share as ``OwnModules.known``."""
+        """The cache of compiled user modules that all nodes of this class share as ``IsolatedModules.known``."""
         self._first: dict[int, tuple[Any, bytes]] = {}
         """Maps the index of a top-level assignment to the value that the first node computed, and its marshalled bytes.
         """
@@ -110,7 +110,7 @@ def _packed(value: Any) -> bytes:
 
 @functools.lru_cache(maxsize=100)
 def _compiled(text: str, file: str) -> types.CodeType:
-    return compile(_shared(counted(ast.parse(text, file))), file, "exec")
+    return compile(_shared(insert_step_counting(ast.parse(text, file))), file, "exec")
 
 
 def _shared(tree: ast.Module) -> ast.Module:
@@ -144,7 +144,7 @@ def made_again(text: str, value: str, around: dict[str, Any]) -> Any:
     linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # for tracebacks and recapture
     names: dict[str, Any] = {"__builtins__": around, "__name__": "assigned"}
     tree = ast.parse(text, file)
-    exec(compile(counted(tree) if "__step__" in around else tree, file, "exec"), names)
+    exec(compile(insert_step_counting(tree) if "__step__" in around else tree, file, "exec"), names)
     return eval(value, names)  # noqa: S307 - generated from the user's program
 
 
@@ -157,7 +157,7 @@ def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] 
     slot = SLOTS.get(slot_name)
     if slot is None:
         raise PolicyError(f"there is no slot {slot_name!r}; the slots are {', '.join(sorted(SLOTS))}")
-    steps = Steps()
+    steps = StepBudget()
     around = {**python, **steps.names}
     try:
         cls = Code(source).load("policy", around)

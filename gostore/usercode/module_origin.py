@@ -70,7 +70,7 @@ def home_of(value: object) -> str:
     return home if isinstance(home, str) else ""
 
 
-def is_nodes_own(home: str, names: Collection[str]) -> bool:
+def is_replaced_on_node(home: str, names: Collection[str]) -> bool:
     """Return whether code that uses ``names`` from the module ``home`` gets per-node replacements instead."""
     top = home.partition(".")[0]
     if home.startswith("numpy.random"):

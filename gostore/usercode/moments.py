@@ -14,14 +14,14 @@ from typing import Any, Final
 
 from gostore.usercode.compare import value_of
 from gostore.usercode.plain import NOTHING, is_plain, same_value
-from gostore.usercode.texts import given_to
+from gostore.usercode.texts import assignments_to
 
 _NOW: Final = {"now", "today", "utcnow"}
 _HARMLESS: Final = ("builtins", "calendar", "datetime", "math", "time", "zoneinfo")
 """The modules that a clock-reading expression may use and still be safe to evaluate again."""
 
 
-def moment_of(name: str, thing: Any, scope: Mapping[str, Any]) -> tuple[ast.expr, str] | None:
+def find_clock_reading(name: str, thing: Any, scope: Mapping[str, Any]) -> tuple[ast.expr, str] | None:
     """Return the clock-reading expression assigned to ``name``, and the source text that contains it.
 
     ``scope`` holds the names visible to ``thing``, the class or function that uses ``name``. Returns None if the name
@@ -30,19 +30,19 @@ def moment_of(name: str, thing: Any, scope: Mapping[str, Any]) -> tuple[ast.expr
     if isinstance(scope[name], bool | str | bytes | type(None) | type | types.FunctionType | types.ModuleType):
         return None
     reading: tuple[ast.expr, str] | None = None
-    for expression, text in given_to(name, thing):
+    for expression, text in assignments_to(name, thing):
         expected = value_of(expression, scope)
         if expected is not NOTHING:
             if same_value(expected, scope[name]):
                 return None
         elif reading is None:
-            if not is_moment(expression, scope):
+            if not is_clock_reading(expression, scope):
                 return None
             reading = expression, text
     return reading
 
 
-def is_moment(expression: ast.expr, scope: Mapping[str, Any]) -> bool:
+def is_clock_reading(expression: ast.expr, scope: Mapping[str, Any]) -> bool:
     """Return whether an expression reads a clock and has no other effect."""
     parts = [*ast.walk(expression)]
     attributes = {part.attr for part in parts if isinstance(part, ast.Attribute)}

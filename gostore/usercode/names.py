@@ -26,7 +26,7 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     """
     future = ""
     if not annotations:  # annotations are strings on the nodes, so their names need not exist
-        node = _WithoutAnnotations().visit(ast.parse(ast.unparse(node))).body[0]
+        node = _AnnotationStripper().visit(ast.parse(ast.unparse(node))).body[0]
         future = "from __future__ import annotations\n"
     names: set[str] = set()
     try:
@@ -66,7 +66,7 @@ def _outer_names(node: ast.ClassDef) -> set[str]:
     for statement in statements(node, inside=False):
         parts = _head_of(statement)
         for part in parts:
-            outer |= (names_read(part) | _counted_in(part)) & used_at_once(part) & own - known
+            outer |= (names_read(part) | _counted_in(part)) & definition_time_names(part) & own - known
         known.update(*map(bound_in, parts))
         if isinstance(statement, ast.ExceptHandler) and statement.name:
             known.add(statement.name)
@@ -85,7 +85,7 @@ def _head_of(statement: ast.AST) -> list[ast.AST]:
 _SPECIAL: set[str] = {"ClassVar", "InitVar", "KW_ONLY", "typing", "dataclasses"}
 
 
-class _WithoutAnnotations(ast.NodeTransformer):
+class _AnnotationStripper(ast.NodeTransformer):
     """Strips variable annotations. ``symtable`` itself skips function annotations when they are strings."""
 
     def visit_Nonlocal(self, node: ast.Nonlocal) -> ast.AST:
@@ -129,14 +129,14 @@ def variables_of(function: ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda) 
     return frozenset(arguments.union(*map(bound_in, body)))
 
 
-def used_at_once(node: ast.AST) -> set[str]:
+def definition_time_names(node: ast.AST) -> set[str]:
     """Return the names that a statement needs when it executes. For a function, only decorators and defaults count."""
     if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda):
         parts = [*getattr(node, "decorator_list", []), *node.args.defaults, *filter(None, node.args.kw_defaults)]
     else:
         parts = [*ast.iter_child_nodes(node)]
     own = {node.id} if isinstance(node, ast.Name) else set()
-    return own.union(*map(used_at_once, parts))
+    return own.union(*map(definition_time_names, parts))
 
 
 def statements(node: ast.AST, *, inside: bool = True) -> Iterator[ast.AST]:

@@ -15,8 +15,8 @@ from gostore.usercode.assigned import assigned_by_program, assigned_in_module
 from gostore.usercode.collector import FILLED, reference_to, source_of_value
 from gostore.usercode.module_origin import is_own
 from gostore.usercode.names import mangled, statements
-from gostore.usercode.plain import NOTHING, RECURSION, RECURSION_LIMIT, is_plain, refilled, written
-from gostore.usercode.shipped import Shipped, attached
+from gostore.usercode.plain import NOTHING, RECURSION, RECURSION_LIMIT, format_literal, is_plain, refilled
+from gostore.usercode.shipped import BundledModule, append_bundle
 from gostore.usercode.texts import how_to_reload, module_text
 
 SIZE_MAX: Final = 512 * 1024
@@ -35,7 +35,7 @@ def with_modules(source: str, names: Iterable[str]) -> str:
     names = tuple(names)
     if (limit := sys.getrecursionlimit()) > RECURSION_LIMIT:
         source += RECURSION.format(limit)
-    bundle: dict[str, Shipped] = {}
+    bundle: dict[str, BundledModule] = {}
     changed: set[str] = set()
     waiting = [name for name in (*names, *imported_in("", source, is_package=False)) if is_own(name)]
     named = assigned_by_program() if waiting else set()
@@ -53,10 +53,10 @@ def with_modules(source: str, names: Iterable[str]) -> str:
             text = known[0] + assigned
             waiting += used
             changed |= {name} if assigned else set()
-        bundle[name] = Shipped(name, file, folder, text)
+        bundle[name] = BundledModule(name, file, folder, text)
         waiting += imported_in(name, text, is_package=folder != "")
     sent = changed if sum(len(module.text) for module in bundle.values()) > SIZE_MAX else bundle
-    return attached(source, (bundle[name] for name in sorted(sent)))
+    return append_bundle(source, (bundle[name] for name in sorted(sent)))
 
 
 def _given_again(module: str, values: Mapping[str, Any]) -> Iterator[str]:
@@ -64,7 +64,7 @@ def _given_again(module: str, values: Mapping[str, Any]) -> Iterator[str]:
     for path, value in values.items():
         target = f"__import__({module!r}, fromlist=['']).{mangled(path)}"
         if type(value) in FILLED and is_plain(value):
-            yield f"{target}.clear(); {target}.{FILLED[type(value)]}({written(value)})\n"
+            yield f"{target}.clear(); {target}.{FILLED[type(value)]}({format_literal(value)})\n"
         elif type(value) is int:
             yield f"{target} = {value}\n"
 
@@ -81,7 +81,7 @@ def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str,
         if value is NOTHING:
             lines += [f"globals().pop({target!r}, None)"] if "." not in target else []
         elif is_plain(value):
-            literal = written(value)
+            literal = format_literal(value)
             changed = type(value) in (list, dict, set) and path not in named
             lines.append(
                 f"{target} = {reference_to(refilled)}({target}, {literal})" if changed else f"{target} = {literal}"

@@ -28,7 +28,7 @@ from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.install import how_to_install
 from gostore.usercode.collector import TYPE_ALIAS, base_with_arguments, is_local
 from gostore.usercode.compare import CACHED, functions_of, scope_of
-from gostore.usercode.moments import moment_of
+from gostore.usercode.moments import find_clock_reading
 from gostore.usercode.names import global_names, names_in
 from gostore.usercode.packing import imported_in, with_modules
 from gostore.usercode.shipped import install
@@ -36,7 +36,7 @@ from gostore.usercode.texts import Definition, definition_of, made_from, texts_t
 
 
 @dataclass(frozen=True, slots=True)
-class Parcel:
+class PickledFunction:
     """A serialized function with the source code that it needs in another process.
 
     ``function`` is the pickled function, together with the values that only the definitions of its classes use.
@@ -62,8 +62,9 @@ class Parcel:
         return function  # type: ignore[no-any-return]
 
 
-def packed(function: Callable[..., Any], used: Collection[Any], cells: dict[str, list[str]]) -> Parcel:
-    """Serialize ``function`` into a :class:`Parcel`. ``used`` lists the functions, classes and modules that it uses.
+def pack_function(function: Callable[..., Any], used: Collection[Any], cells: dict[str, list[str]]) -> PickledFunction:
+    """Serialize ``function`` into a :class:`PickledFunction`. ``used`` lists the functions, classes and modules that it
+    uses.
 
     Raises :class:`BadRequest` if a dependency cannot be serialized.
     """
@@ -86,7 +87,7 @@ def packed(function: Callable[..., Any], used: Collection[Any], cells: dict[str,
         scope = scope_of(thing, definition.variables)
         for name in sorted(_names_in(definition) & scope.keys()):
             value = scope[name]
-            if (moment := moment_of(name, thing, scope)) is not None:
+            if (moment := find_clock_reading(name, thing, scope)) is not None:
                 cells = _as_cell(moment[1]) | cells
             if name not in running and name not in around and _can_travel(value):
                 around[name] = value
@@ -94,10 +95,10 @@ def packed(function: Callable[..., Any], used: Collection[Any], cells: dict[str,
                 seen.add(id(value))
                 waiting.append(value)
     try:
-        sent = pickled((function, around, names), "the function")
+        sent = pickle_by_value((function, around, names), "the function")
     except BadRequest as error:
         raise BadRequest(_at_fault([function, *used]) or error.message) from None
-    return Parcel(sent, cells, with_modules("", homes))
+    return PickledFunction(sent, cells, with_modules("", homes))
 
 
 def _at_fault(used: Collection[Any]) -> str:
@@ -126,12 +127,12 @@ def _names_in(definition: Definition) -> frozenset[str]:
 
 def _can_travel(value: Any) -> bool:
     try:
-        return bool(pickled(value, ""))
+        return bool(pickle_by_value(value, ""))
     except GoStoreError:
         return False
 
 
-def pickled(value: Any, what: str) -> bytes:
+def pickle_by_value(value: Any, what: str) -> bytes:
     """Pickle ``value`` with cloudpickle. On failure, raise :class:`BadRequest`, calling the value ``what``."""
     try:
         import cloudpickle

@@ -8,7 +8,7 @@ import types
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
-from gostore.usercode.plain import ATOMS, is_plain, written
+from gostore.usercode.plain import ATOMS, format_literal, is_plain
 
 _FIXED: Final = (*ATOMS, tuple, frozenset, enum.Enum, type, types.FunctionType, types.ModuleType)
 
@@ -23,7 +23,7 @@ class Expression(NamedTuple):
     is_late: bool
 
 
-class Places:
+class AliasTable:
     """Records, for one generated source, the expression that refers to each mutable value defined so far."""
 
     def __init__(self) -> None:
@@ -100,7 +100,7 @@ def _parts_of(value: Any) -> Iterable[tuple[tuple[str, str], Any]]:
     if isinstance(value, dict):
         keys = [(("", ""), key) for key in value if type(key) not in ATOMS]
         return keys + [
-            (("", f"[{written(key)}]" if is_plain(key) else ""), each)
+            (("", f"[{format_literal(key)}]" if is_plain(key) else ""), each)
             for key, each in value.items()
             if type(each) not in ATOMS
         ]

@@ -35,21 +35,21 @@ def is_fixed(value: object) -> bool:
     return type(value) in ATOMS or isinstance(value, enum.Enum)
 
 
-def written(value: Any) -> str:
+def format_literal(value: Any) -> str:
     """Return a Python expression for a plain value."""
     kind = type(value)
     if kind is float:
         return repr(value) if math.isfinite(value) else f"float({str(value)!r})"
     if kind is dict:
-        return "{" + ", ".join(f"{written(key)}: {written(item)}" for key, item in value.items()) + "}"
+        return "{" + ", ".join(f"{format_literal(key)}: {format_literal(item)}" for key, item in value.items()) + "}"
     if kind is complex:
-        return f"complex({written(value.real)}, {written(value.imag)})"
+        return f"complex({format_literal(value.real)}, {format_literal(value.imag)})"
     if kind is tuple:
-        return f"({', '.join(map(written, value))},)" if value else "()"
+        return f"({', '.join(map(format_literal, value))},)" if value else "()"
     if kind is list:
-        return f"[{', '.join(map(written, value))}]"
+        return f"[{', '.join(map(format_literal, value))}]"
     if kind in (set, frozenset):  # sort, because set order differs between processes
-        return f"{kind.__name__}([{', '.join(sorted(map(written, value)))}])"
+        return f"{kind.__name__}([{', '.join(sorted(map(format_literal, value)))}])"
     return repr(value)
 
 

@@ -22,7 +22,7 @@ _LINE: Final = "#|"
 
 
 @dataclass(frozen=True, slots=True)
-class Shipped:
+class BundledModule:
     """One module in a bundle, with its source ``text``.
 
     ``folder`` is its directory if it is a package, otherwise empty.
@@ -34,25 +34,25 @@ class Shipped:
     text: str
 
 
-def attached(source: str, modules: Iterable[Shipped]) -> str:
+def append_bundle(source: str, modules: Iterable[BundledModule]) -> str:
     """Return ``source`` with ``modules`` appended as comments."""
     parts = "".join(map(_written, modules))
     return f"{source}{_BEGIN}{parts}" if parts else source
 
 
-def _written(module: Shipped) -> str:
+def _written(module: BundledModule) -> str:
     head = f"#: {(module.name, module.file, module.folder)!r}\n"
     return head + "".join(f"{_LINE}{line}\n" for line in module.text.split("\n"))
 
 
-def read(source: str) -> Iterator[Shipped]:
+def read(source: str) -> Iterator[BundledModule]:
     """Yield the modules that are bundled with ``source``."""
     head: tuple[str, str, str] | None = None
     lines: list[str] = []
     for line in (*source.rpartition(_BEGIN)[2].split("\n"), "#: ()") if _BEGIN in source else ():
         if line.startswith("#: "):
             if head:
-                yield Shipped(*head, "\n".join(lines))
+                yield BundledModule(*head, "\n".join(lines))
             head, lines = ast.literal_eval(line[3:]), []
         else:
             lines.append(line.removeprefix(_LINE))
@@ -62,7 +62,7 @@ class _Finder:
     """The import finder and loader for the bundled modules that this process has received."""
 
     def __init__(self) -> None:
-        self.arrived: dict[str, Shipped] = {}
+        self.arrived: dict[str, BundledModule] = {}
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
         module = self.arrived.get(name)

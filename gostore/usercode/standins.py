@@ -6,7 +6,7 @@ from types import ModuleType
 from typing import Any, Final
 
 
-class StandIn(ModuleType):
+class ProxyModule(ModuleType):
     """A proxy module that overrides some names and delegates all others to the original module."""
 
     def __init__(self, original: ModuleType, **own: Any) -> None:
@@ -31,7 +31,7 @@ class StandIn(ModuleType):
 _OF: Final = "_twin_of"
 
 
-class Twin(type):
+class ProxyClassMeta(type):
     """The metaclass of a proxy class that replaces its only base: ``class Date(date, metaclass=Twin, of=date)``.
 
     Instances of the original class, which other modules create, count as instances of the proxy. The two classes also
@@ -62,4 +62,4 @@ class Twin(type):
 
 def original(cls: Any) -> Any:
     """Return the class that the proxy class ``cls`` replaces, or ``cls`` itself if it is not a proxy."""
-    return vars(cls).get(_OF, cls) if isinstance(cls, Twin) else cls
+    return vars(cls).get(_OF, cls) if isinstance(cls, ProxyClassMeta) else cls

@@ -28,7 +28,7 @@ CALLBACKS: Final = itertools.count()
 """A counter that advances each time a callback starts in this process."""
 
 
-class Steps:
+class StepBudget:
     """A step budget for user code, refilled before each callback.
 
     ``names`` holds the builtins that the instrumented code needs; they stay the same for the lifetime of this object.
@@ -90,12 +90,12 @@ UNCOUNTED: Final[dict[str, Any]] = {
 """Versions of the step-counting builtins that impose no step limit."""
 
 
-def counted(tree: ast.Module) -> ast.Module:
+def insert_step_counting(tree: ast.Module) -> ast.Module:
     """Instrument the syntax tree with step-counting calls, and return it."""
-    return _Counted().visit(tree)  # type: ignore[no-any-return]
+    return _StepInstrumenter().visit(tree)  # type: ignore[no-any-return]
 
 
-class _Counted(ast.NodeTransformer):
+class _StepInstrumenter(ast.NodeTransformer):
     """Inserts step-counting calls into loops, functions, comprehensions and exception handlers."""
 
     def _begin(self, node: Any, name: str = "__step__") -> Any:

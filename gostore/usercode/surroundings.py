@@ -17,8 +17,8 @@ from gostore.usercode import chance, clocks
 from gostore.usercode.clocks import VIRTUAL, Clock
 from gostore.usercode.iterators import ITERTOOLS
 from gostore.usercode.module_origin import imported
-from gostore.usercode.modules import OwnModules, Pickle
-from gostore.usercode.steps import UNCOUNTED, Steps
+from gostore.usercode.modules import IsolatedModules, Pickle
+from gostore.usercode.steps import UNCOUNTED, StepBudget
 
 _REFUSED_NAMES: Final = {
     "open": "a node has no files: use me.save(value) and me.saved",
@@ -43,7 +43,7 @@ class Refused(RuntimeError):
     """A protocol tried to use something that nodes may not use, such as a file, a socket or a thread."""
 
 
-class Outside:
+class ProtocolEnvironment:
     """The restricted builtins and replacement modules that one protocol node's code runs with.
 
     ``note`` receives the text that the code prints. ``clock`` is the node's :class:`Clock`, or a function that returns
@@ -57,8 +57,8 @@ class Outside:
         self.is_loading = False
         """Whether the node's class is being loaded. During loading, virtual clocks read the cluster's start time."""
         self._given: dict[str, Any] = {}
-        self.steps = Steps()
-        self.modules = OwnModules(self._give, self._print, self._counted())
+        self.steps = StepBudget()
+        self.modules = IsolatedModules(self._give, self._print, self._counted())
 
     def _counted(self) -> Mapping[str, Any]:
         """Return the step-counting builtins for the user's own modules."""
@@ -123,10 +123,10 @@ class Outside:
                 return imported(name)
             case "os" | "posix":
                 return chance.os_module(entropy)
-        return chance.loaded_anew(name, {**vars(builtins), "__import__": self.modules.find})
+        return chance.load_fresh_module(name, {**vars(builtins), "__import__": self.modules.find})
 
 
-class Beside(Outside):
+class ServiceEnvironment(ProtocolEnvironment):
     """The environment of a service on a simulated node: unrestricted Python with the node's clocks and randomness."""
 
     def __init__(self, rng: Rng, clock: Clock) -> None:

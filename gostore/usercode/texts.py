@@ -29,18 +29,18 @@ from gostore.usercode.cells import as_python, defined_at_margin, parse
 from gostore.usercode.compare import (
     NAMED,
     Changes,
+    assignments_in,
     changes_in,
     changes_of,
     first_line,
     functions_of,
-    given_in,
     is_part,
     layers_of,
     path_of,
 )
 from gostore.usercode.names import codes_in, named_by, statements, variables_of
 from gostore.usercode.shipped import is_shipped
-from gostore.usercode.steps import counted
+from gostore.usercode.steps import insert_step_counting
 
 _FUTURES: Final = functools.reduce(
     int.__or__, (getattr(__future__, name).compiler_flag for name in __future__.all_feature_names)
@@ -194,7 +194,7 @@ def texts_that_assign(definition: Definition, thing: Any) -> dict[str, set[str]]
     return {text: names for text, names in names_by_text.items() if names}
 
 
-def given_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
+def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
     """Yield the expressions that the program assigns to ``name``, a free variable of ``thing``, newest first.
 
     Each expression is paired with the source text that contains it.
@@ -204,7 +204,7 @@ def given_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
     for text in _texts(functions[0].__code__.co_filename if functions else _file_of(thing), history=False):
         compiled = _compiled(text, _futures_of(functions)) if name in text else None
         for node in (*compiled.nodes.get(around, ()), compiled.tree) if compiled is not None else ():
-            if expression := given_in(statements(node, inside=False)).get(name):
+            if expression := assignments_in(statements(node, inside=False)).get(name):
                 yield expression, text
                 break
 
@@ -228,7 +228,7 @@ def how_to_reload(module: str) -> str:
 
 @functools.lru_cache(maxsize=_TEXTS_MAX)
 def _module_code(text: str, file: str) -> types.CodeType:
-    return compile(counted(ast.parse(text, file)), file, "exec", dont_inherit=True)
+    return compile(insert_step_counting(ast.parse(text, file)), file, "exec", dont_inherit=True)
 
 
 def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:
@@ -258,7 +258,7 @@ def _changes_in(module: types.ModuleType, text: _Text) -> Changes | None:
     changes = changes_in(text.tree.body, live, live, anew=("time", "datetime"))
     # Skip objects without a definition: results of calls, such as `Pair = namedtuple("Pair", "a b")`, and the
     # `__annotate__` function that Python 3.14 generates.
-    assigned = given_in(text.tree.body).keys()
+    assigned = assignments_in(text.tree.body).keys()
     undefined = assigned - text.nodes.keys() | {"__annotate__"}
     for name, value in live.items():
         for thing in _defined_in(module, name, value) if name not in undefined else ():

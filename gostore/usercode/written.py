@@ -18,7 +18,7 @@ from gostore.core.slots import PolicySource
 from gostore.usercode.cells import as_python, defined_at_margin, magic_of, parse
 from gostore.usercode.compare import NAMED, first_line
 from gostore.usercode.failures import UNREAD
-from gostore.usercode.names import bound_in, global_names, names_read, used_at_once
+from gostore.usercode.names import bound_in, definition_time_names, global_names, names_read
 from gostore.usercode.names import statements as nested
 from gostore.usercode.plain import RECURSION
 
@@ -172,7 +172,7 @@ def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
                 continue
             chosen.add(index)
             uses = {(other, len(statements)) for other in statements[index].uses}
-            uses |= {(other, index) for other in used_at_once(statements[index].node)}
+            uses |= {(other, index) for other in definition_time_names(statements[index].node)}
             wanted += sorted(uses - known)
             known |= uses
     return [statement for index, statement in enumerate(statements) if index in chosen]
@@ -231,7 +231,7 @@ def _definers(statements: list[_Statement], name: str, depth_min: int) -> list[i
         if isinstance(node, ast.Delete) and name in {getattr(each, "id", "") for each in node.targets}:
             indexes.clear()
         elif name in statement.binds:
-            if statement.defines and name not in used_at_once(statement.node):
+            if statement.defines and name not in definition_time_names(statement.node):
                 indexes.clear()
             indexes.append(index)
         elif name in statement.changes and _depth(statement.node) >= depth_min:

@@ -34,7 +34,7 @@ def style() -> str:
     return _joined([HOME / f"{name}.css" for name in STYLES])
 
 
-def small(*scripts: Path) -> str:
+def build_widget_module(*scripts: Path) -> str:
     """Return the JavaScript module of a small widget. The last of ``scripts`` must define ``show(model, element)``."""
     return _joined([HOME / "places.js", *scripts, HOME / "small.js"])
 

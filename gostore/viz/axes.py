@@ -12,14 +12,14 @@ from matplotlib.figure import Figure
 from gostore.viz.saving import save_figure, write_figure
 
 
-class SavedFigure(Figure):
+class ReproducibleFigure(Figure):
     """A matplotlib figure whose files are reproducible and embed TrueType fonts, even when ``plt.savefig`` saves it."""
 
     def savefig(self, fname: Any, **options: Any) -> None:
         write_figure(super().savefig, fname, **options)
 
 
-class SavedAxes(Axes):
+class SavableAxes(Axes):
     """Matplotlib axes with a :meth:`save` method that writes their figure to a file."""
 
     name = "gostore_saved"
@@ -30,10 +30,10 @@ class SavedAxes(Axes):
     def save(self, path: str | Path) -> Path:
         """Write the figure to a ``.pdf``, ``.svg`` or ``.png`` file; a PDF file embeds TrueType fonts."""
         figure = cast(Figure, self.get_figure(root=True))
-        return save_figure(figure, path, exact=isinstance(figure, SavedFigure))
+        return save_figure(figure, path, exact=isinstance(figure, ReproducibleFigure))
 
 
-class ShownAxes(SavedAxes):
+class NotebookAxes(SavableAxes):
     """Axes of a figure that pyplot does not manage. A notebook displays them when they are the result of a cell."""
 
     name = "gostore_shown"

@@ -3,11 +3,11 @@
 The *facts* are the events that a check found to contradict each other. After a few messages, the causal past of an
 event contains nearly the whole run, so it cannot serve as an explanation. The relevant events are causally close: the
 message that the event reacts to, the message that its sender reacted to, and so on, plus the previous step of each node
-involved. :func:`nearest` follows these edges, closest causes first.
+involved. :func:`find_nearest_causes` follows these edges, closest causes first.
 
 A *step* is one callback of a node: the event that triggers it, and everything that the node does in response. A step
 that only repeats an earlier one, with nothing new in between, explains nothing. Of a hundred identical heartbeats, only
-the first one and its causes are shown (:class:`News`).
+the first one and its causes are shown (:class:`NovelSteps`).
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ WAY_EACH: Final = 8
 """Baseline allowance of events for each part of an explanation: the effects of a request, or the lost messages."""
 
 
-def explaining(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
+def select_explanation(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
     """Return the ``facts``, the message paths between them and their nearest causes, in causal stamp order.
 
     The result has about ``most`` events, or more if the facts and paths need them. A request is among the facts if it
     was not answered, so its effects are included too. So are the relevant lost messages.
     """
     facts = sorted(facts, key=causality.position)
-    news = News(causality)
+    news = NovelSteps(causality)
     selected = {causality.position(event): event for fact in facts for event in (fact, step(causality, fact)[0])}
 
     def add(events: Iterable[Event]) -> None:
@@ -61,7 +61,7 @@ def explaining(causality: Causality, facts: Sequence[Event], most: int) -> list[
             roots += followed
             add(followed)
     add(_lost_between(causality, facts, list(selected.values()))[:WAY_EACH])
-    add(nearest(causality, roots, most - len(selected), news, selected))
+    add(find_nearest_causes(causality, roots, most - len(selected), news, selected))
     end_s = max(event.time_s for event in selected.values())
     sent = {event.id for event in selected.values() if event.kind == "send"}
     lost = [
@@ -121,7 +121,7 @@ def _lost_between(causality: Causality, facts: Sequence[Event], selected: Sequen
     return [event for pair in pairs for event in pair]
 
 
-class News:
+class NovelSteps:
     """An index of each node's novel steps, used to skip repetitions such as heartbeats in an explanation.
 
     A step is novel unless it repeats an earlier step of its node with no novel step in between.
@@ -178,8 +178,8 @@ def _message_key(causality: Causality, event: Event) -> object:
     return (event.kind, event.data.get("from") or message.data["to"], message.data["content"])
 
 
-def nearest(
-    causality: Causality, events: Sequence[Event], most: int, news: News, known: dict[int, Event] | None = None
+def find_nearest_causes(
+    causality: Causality, events: Sequence[Event], most: int, news: NovelSteps, known: dict[int, Event] | None = None
 ) -> list[Event]:
     """Return ``events`` and their nearest causes, in causal stamp order.
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 
-class Cells:
+class CellTracker:
     """Tracks whether the kernel is running a cell, and calls ``changed`` whenever a cell starts or finishes.
 
     Outside a notebook, ``running`` is always false. :meth:`close` stops the tracking.

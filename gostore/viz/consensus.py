@@ -44,7 +44,7 @@ def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str,
     order = {name: i for i, name in enumerate(nodes)}
     return {
         "words": _headline(groups),
-        "trouble": _trouble(groups, lone(about, len(nodes))),
+        "trouble": _trouble(groups, single_voter_groups(about, len(nodes))),
         "note": _note(about, groups),
         "rows": [_row(group, order) for group in groups[:GROUPS_MAX]],
     }
@@ -59,12 +59,12 @@ def terms_led(groups: Sequence[Group], node: str) -> str:
     return " · ".join(f"term {term}: {_named(names)}" for term, names in sorted(by_term.items()))
 
 
-def electing(groups: Sequence[Group]) -> int:
+def count_leaderless(groups: Sequence[Group]) -> int:
     """Return the number of Raft groups that have no leader."""
     return sum(group["state"] in _TROUBLE for group in groups)
 
 
-def lone(about: Mapping[str, Any], nodes: int) -> list[str]:
+def single_voter_groups(about: Mapping[str, Any], nodes: int) -> list[str]:
     """Return the names of the Raft groups that have a single voter, and so cannot survive its loss.
 
     The result is empty if the cluster has only one node or is configured for one replica.
@@ -94,10 +94,12 @@ def _headline(groups: Sequence[Group]) -> str:
 
 def _trouble(groups: Sequence[Group], alone: Sequence[str]) -> str:
     by_state = [(_WORDS[state], [group["name"] for group in groups if group["state"] == state]) for state in _TROUBLE]
-    return " · ".join(f"{word}: {few(names)}" for word, names in [*by_state, ("one voter", alone)] if names)
+    return " · ".join(
+        f"{word}: {format_group_names(names)}" for word, names in [*by_state, ("one voter", alone)] if names
+    )
 
 
-def few(names: Sequence[str]) -> str:
+def format_group_names(names: Sequence[str]) -> str:
     more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
     return _named(names[:NAMED_MAX]) + more
 

@@ -7,21 +7,21 @@ from typing import TYPE_CHECKING, Any
 
 import traitlets
 
-from gostore.viz.assets import HOME, small
-from gostore.viz.placed import Placed
+from gostore.viz.assets import HOME, build_widget_module
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.still import live_image
 
 if TYPE_CHECKING:
     from gostore.viz.spacetime import SpaceTime
 
 
-class Diagram(Placed):
+class SpaceTimeWidget(FallbackWidget):
     """A space-time diagram widget that highlights the causal past of the event that the reader clicks on.
 
     ``pasts`` lists, for each row, the rows in its causal past.
     """
 
-    _esm = small(HOME / "past.js")
+    _esm = build_widget_module(HOME / "past.js")
     _css = (HOME / "past.css").read_text(encoding="utf-8")
     svg = traitlets.Unicode().tag(sync=True)
     pasts: Any = traitlets.List().tag(sync=True)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from gostore.faults.vocabulary import CHANCES
-from gostore.viz.scene import size
+from gostore.viz.scene import format_bytes
 
 
 def fault_words(data: Mapping[str, Any]) -> str:
@@ -80,7 +80,7 @@ def _busy(arguments: Mapping[str, Any]) -> str:
 
 def _full_disk(arguments: Mapping[str, Any]) -> str:
     free = arguments.get("free_bytes", 0)
-    state = "has free space again" if free < 0 else f"has {size(free)} left" if free else "is full"
+    state = "has free space again" if free < 0 else f"has {format_bytes(free)} left" if free else "is full"
     return f"the disk of {arguments['node']} {state}"
 
 

@@ -34,11 +34,11 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
         from matplotlib.backends.backend_agg import FigureCanvasAgg
         from matplotlib.figure import Figure
 
-        from gostore.viz.axes import ShownAxes
+        from gostore.viz.axes import NotebookAxes
 
         figure = Figure(figsize=(5, 5), layout="constrained")
         FigureCanvasAgg(figure)
-        ax = figure.add_subplot(axes_class=ShownAxes)
+        ax = figure.add_subplot(axes_class=NotebookAxes)
     ax.set_aspect("equal")
     ax.set_axis_off()
     ax.set_xlim(-1.14, 1.14)

@@ -48,7 +48,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.plain import plain_fields
 from gostore.viz.moment import LOOKS, moment_of
 from gostore.viz.palette import identities
-from gostore.viz.sides import Side
+from gostore.viz.sides import PartitionSide
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -57,7 +57,7 @@ TOKENS: Final = 1 << 64
 """Number of positions on the ring. Ring tokens are 64-bit integers."""
 
 
-class Drawn:
+class ClusterGraph:
     """The graph of a cluster snapshot, with colours and positions for drawing.
 
     It offers the part of networkx's interface that the views read, so they work without networkx installed.
@@ -71,7 +71,9 @@ class Drawn:
         self._edges: dict[tuple[str, str], dict[str, Any]] = {}
         nodes: Sequence[Mapping[str, Any]] = snapshot["nodes"]
         shares, pairs = _shares(snapshot.get("arcs", ()))
-        positions = dict(zip(standing([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True))
+        positions = dict(
+            zip(order_around_ring([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True)
+        )
         for node, (color, texture) in zip(nodes, identities(len(nodes)), strict=True):
             name = node["name"]
             fields = {key: value for key, value in node.items() if key != "name"}
@@ -115,7 +117,7 @@ def graph_of(snapshot: Mapping[str, Any], *, plain: bool = False) -> nx.DiGraph:
     """
     import networkx as nx
 
-    drawn = Drawn(snapshot)
+    drawn = ClusterGraph(snapshot)
     values = plain_fields if plain else dict
     graph = nx.DiGraph(**values(drawn.graph))
     for name, fields in drawn.nodes():
@@ -131,7 +133,7 @@ def circle(count: int) -> list[tuple[float, float]]:
     return [(math.sin(turn), -math.cos(turn)) for turn in turns]
 
 
-def standing(names: Sequence[str], sides: Sequence[Side]) -> list[str]:
+def order_around_ring(names: Sequence[str], sides: Sequence[PartitionSide]) -> list[str]:
     """Return the order in which to draw the nodes, clockwise from the top.
 
     This is the launch order, unless the network is partitioned. The nodes of each side are then made adjacent, so that

@@ -1,7 +1,8 @@
 """Colours for SVG diagrams: presentation attributes that every renderer supports, plus a style sheet for dark mode.
 
 ``ink("muted")`` gives an element its light colour and a CSS class of the same name. In a browser that prefers dark
-mode, the style sheet from :func:`dark` overrides the colours. librsvg, CairoSVG and word processors ignore it.
+mode, the style sheet from :func:`dark_style_sheet` overrides the colours. librsvg, CairoSVG and word processors ignore
+it.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ def ink(look: str) -> str:
 
 
 @cache
-def dark(scope: str) -> str:
+def dark_style_sheet(scope: str) -> str:
     """Return the dark-mode style sheet, restricted to the CSS class ``scope`` because a page shares all styles."""
     colors = {name: pair[1] for name, pair in COLORS.items()}
     colors |= {name: colors[color] for name, color in _COLOR_OF.items()}

@@ -17,15 +17,15 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.events import Event
-from gostore.viz.cells import Cells
-from gostore.viz.graph import Drawn
+from gostore.viz.cells import CellTracker
+from gostore.viz.graph import ClusterGraph
 from gostore.viz.marks import file_mark, key_mark, shown_mark
-from gostore.viz.motion import words_in
-from gostore.viz.past import EVENTS_MAX, KINDS, Past
+from gostore.viz.motion import frame_signature
+from gostore.viz.past import EVENTS_MAX, KINDS, RecentEvents
 from gostore.viz.pump import pump_of_view
 from gostore.viz.sampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.scene import Picture, cluster_picture, ring_of
-from gostore.viz.scenes import FAILS, Director
+from gostore.viz.scenes import FAILS, DemoRunner
 from gostore.viz.ticker import LINES_MAX, SHOWN
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ ACTIONS: Final = ("kill", "restart", "cut", "heal")
 """The fault actions that the front end may request. They require a source that has ``faults``."""
 
 
-class Live:
+class LiveViewController:
     """Keeps the state of a live view up to date and handles messages from its front end.
 
     Subclasses supply ``picture``, ``ring``, ``send`` and ``send_state``.
@@ -93,14 +93,14 @@ class Live:
         self._event_count = 0
         """A counter that grows with each event relevant to the "why?" explanations; it tells when to rebuild ``_past``.
         """
-        self._past, self._past_event_count = Past(), -1
+        self._past, self._past_event_count = RecentEvents(), -1
         self._quiet_s = 0.0
         self._update_s = update_s
         self._snapshot = self._take_snapshot()
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
-        self._cells = Cells(self._on_cell)
-        self._director = Director(source, self._draw)
+        self._cells = CellTracker(self._on_cell)
+        self._director = DemoRunner(source, self._draw)
 
     def _start(self) -> None:
         """Subscribe to the journal and start the threads that send updates."""
@@ -112,7 +112,7 @@ class Live:
             self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS))
             self._event_count += 1
         self._draw()
-        self._kept = words_in(self.picture)
+        self._kept = frame_signature(self.picture)
         self._ticks = pump_of_view(self._tick, interval_s=self._update_s, name="gostore-view-ticks")
         self._snapshots = pump_of_view(
             self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
@@ -234,7 +234,7 @@ class Live:
             self._gauges.add(snapshot)
             self._snapshot, self._note = snapshot, note
             self._draw()
-            if (summary := words_in(self.picture)) != self._kept:
+            if (summary := frame_signature(self.picture)) != self._kept:
                 self._kept = summary
                 self._keep()
         if not snapshot.get("running", True):
@@ -254,11 +254,11 @@ class Live:
         self._unsubscribe()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
-        graph = Drawn({**self._snapshot, "below": self._gauges.below})
+        graph = ClusterGraph({**self._snapshot, "below": self._gauges.below})
         if self._past_event_count != self._event_count:
             with self._counting:
                 events, self._past_event_count = list(self._recent_events), self._event_count
-            self._past = Past(events, started_ms=self._snapshot.get("started_ms") or 0)
+            self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
         picture = cluster_picture(graph, self._past)
         with self._counting:
             picture = with_traffic(picture, self._gauges, self._sampler.ticker)
@@ -270,7 +270,7 @@ class Live:
             if self._snapshot.get("world") == "classroom"
             else ""
         )
-        picture["scenes"] = Director.titles(self._source) if picture["can"] else []
+        picture["scenes"] = DemoRunner.titles(self._source) if picture["can"] else []
         picture["scene"] = self._director.shown
         return picture, ring_of(graph)
 

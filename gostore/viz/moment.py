@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.viz.past import Past
-from gostore.viz.sides import Side, majority, sides_of
+from gostore.viz.past import RecentEvents
+from gostore.viz.sides import PartitionSide, majority, sides_of
 
 LOOKS: Final = {
     "online": "ok",
@@ -35,7 +35,7 @@ DEPARTING: Final = ("disconnecting", "leaving")
 
 
 @dataclass(frozen=True)
-class Moment:
+class DisplayState:
     """The state of a cluster at one instant, as the live view presents it.
 
     ``states`` maps each node to a key of :data:`LOOKS`. ``doubts`` maps each node to the members that suspect it.
@@ -44,8 +44,8 @@ class Moment:
     """
 
     snapshot: Mapping[str, Any]
-    past: Past
-    sides: tuple[Side, ...]
+    past: RecentEvents
+    sides: tuple[PartitionSide, ...]
     states: Mapping[str, str]
     doubts: Mapping[str, Sequence[str]]
     groups: Sequence[Mapping[str, Any]]
@@ -62,9 +62,9 @@ class Moment:
         return entry
 
 
-def moment_of(snapshot: Mapping[str, Any], past: Past | None = None) -> Moment:
+def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> DisplayState:
     """Derive the displayed state from a snapshot (schema: :mod:`gostore.viz.graph`) and the recent events ``past``."""
-    past = past or Past(started_ms=snapshot.get("started_ms") or 0)
+    past = past or RecentEvents(started_ms=snapshot.get("started_ms") or 0)
     sides = sides_of(snapshot)
     side_of = {name: side for side in sides for name in side.nodes}
     members = {node["name"] for node in snapshot["nodes"] if _is_active_member(node)}
@@ -79,7 +79,7 @@ def moment_of(snapshot: Mapping[str, Any], past: Past | None = None) -> Moment:
             states[name] = "stopped"
     groups = [_without_dead_leader(group, sides, states) for group in snapshot.get("groups") or ()]
     below = snapshot.get("below")
-    return Moment(
+    return DisplayState(
         snapshot=snapshot,
         past=past,
         sides=sides,
@@ -91,7 +91,7 @@ def moment_of(snapshot: Mapping[str, Any], past: Past | None = None) -> Moment:
     )
 
 
-def state_of(node: Mapping[str, Any], side: Side | None = None, *, doubted: bool | None = None) -> str:
+def state_of(node: Mapping[str, Any], side: PartitionSide | None = None, *, doubted: bool | None = None) -> str:
     """Return the displayed state of a node, a key of :data:`LOOKS`.
 
     ``side`` is the node's side of a partition, if there is one. ``doubted`` tells whether members suspect it.
@@ -120,7 +120,7 @@ def _is_active_member(node: Mapping[str, Any]) -> bool:
 
 
 def _without_dead_leader(
-    group: Mapping[str, Any], sides: Sequence[Side], states: Mapping[str, str]
+    group: Mapping[str, Any], sides: Sequence[PartitionSide], states: Mapping[str, str]
 ) -> Mapping[str, Any]:
     """Return the group with its leader removed if that leader is down, paused, or partitioned from a majority."""
     leader, voters = group["leader"], group["voters"]

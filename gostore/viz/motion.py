@@ -23,7 +23,7 @@ Moment = tuple[Picture, dict[str, Any]]
 """One frame of the animation: a picture and its token ring."""
 
 
-class Moments:
+class AnimationFrames:
     """The frames of the animation: the first state of a cluster, and its latest distinct states."""
 
     def __init__(self) -> None:
@@ -31,7 +31,7 @@ class Moments:
 
     def add(self, picture: Picture, ring: dict[str, Any]) -> None:
         """Append a frame. It replaces the latest frame if the headline and the node states have not changed."""
-        same = bool(self._kept) and words_in(self._kept[-1][0]) == words_in(picture)
+        same = bool(self._kept) and frame_signature(self._kept[-1][0]) == frame_signature(picture)
         # Always keep the first frame: without it, the reader cannot see what changed.
         self._kept = [*(self._kept[:-1] if same else self._kept), (picture, ring)]
         if len(self._kept) > MOMENTS_MAX:
@@ -45,12 +45,12 @@ class Moments:
         return self._kept[:-1]
 
 
-def words_in(picture: Picture) -> list[Any]:
+def frame_signature(picture: Picture) -> list[Any]:
     """Return a picture's headline and node states. Two pictures that differ in these become separate frames."""
     return [picture["story"]["head"], *([node["id"], node["state"], node["master"]] for node in picture["nodes"])]
 
 
-def in_turn(drawn: Sequence[str]) -> str:
+def animate_frames(drawn: Sequence[str]) -> str:
     """Combine SVG fragments into a loop that shows one at a time. Renderers without animation show the last one."""
     while len(drawn) > 2 and sum(map(len, drawn)) > SIZE_MAX:
         drawn = [drawn[0], *drawn[2:]]

@@ -17,7 +17,7 @@ from aiohttp import web
 
 from gostore.testbed import SEEN, Testbed
 from gostore.viz.assets import script, style
-from gostore.viz.live import UPDATE_S, Live
+from gostore.viz.live import UPDATE_S, LiveViewController
 from gostore.viz.source import ViewSource
 
 HOST: Final = "127.0.0.1"
@@ -72,7 +72,7 @@ connect();
 """
 
 
-class _Broadcast(Live):
+class _PageController(LiveViewController):
     """A live view controller that passes its state changes and messages to a callback instead of a widget."""
 
     def __init__(self, source: ViewSource, publish: Callable[[dict[str, Any]], None]) -> None:
@@ -95,7 +95,7 @@ class _Broadcast(Live):
             self._publish({"traits": {name: getattr(self, name) for name in key or TRAITS}})
 
 
-class Page:
+class LiveViewServer:
     """An HTTP server for the live view: ``async with Page(cluster) as page: page.url``.
 
     It runs on the event loop that enters the context.
@@ -110,7 +110,7 @@ class Page:
     async def __aenter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
         await self._source.watch(*SEEN)
-        self._view = await asyncio.to_thread(_Broadcast, self._source, self._publish)
+        self._view = await asyncio.to_thread(_PageController, self._source, self._publish)
         app = web.Application(client_max_size=BODY_SIZE_BYTES_MAX)
         base = f"/{self._secret}"
         app.add_routes(

@@ -22,7 +22,7 @@ CUTS: Final = ("partition", "isolate")
 HARMLESS: Final = ("heal", "link", "restart", "resume")
 
 
-class Past:
+class RecentEvents:
     """A searchable list of a cluster's latest fault, membership and leadership events, at most ``EVENTS_MAX``."""
 
     def __init__(self, events: Iterable[Event] = (), *, started_ms: int = 0) -> None:
@@ -34,7 +34,7 @@ class Past:
 
     def at(self, event: Event) -> str:
         """Format an event's time since the start of the cluster, such as ``02:14.0``."""
-        return clock(self.seconds(event), digits=1)
+        return format_clock(self.seconds(event), digits=1)
 
     def seconds(self, event: Event) -> float:
         return (stamp_wall_ms(event.stamp) - self.started_ms) / 1000
@@ -51,7 +51,11 @@ class Past:
         """Return the latest harmful fault that was injected into a node, optionally up to the event ``before``."""
         for event in reversed(self._by_kind.get("fault", ())):
             earlier = before is None or event.stamp <= before.stamp
-            if earlier and event.data["fault"] not in HARMLESS and node in struck(event.data.get("arguments") or {}):
+            if (
+                earlier
+                and event.data["fault"] not in HARMLESS
+                and node in affected_nodes(event.data.get("arguments") or {})
+            ):
                 return event
         return None
 
@@ -78,7 +82,7 @@ class Past:
             for e in events
         )
         return left and not any(
-            e.kind == "fault" and e.data["fault"] in DEADLY and node in struck(e.data.get("arguments") or {})
+            e.kind == "fault" and e.data["fault"] in DEADLY and node in affected_nodes(e.data.get("arguments") or {})
             for e in events
         )
 
@@ -96,7 +100,7 @@ class Past:
     def cut(self, node: str) -> Event | None:
         """Return the latest unhealed partition that names the node, otherwise the latest unhealed one, or None."""
         cuts = self.cuts()
-        candidates = [event for event in cuts if node in struck(event.data.get("arguments") or {})] or cuts
+        candidates = [event for event in cuts if node in affected_nodes(event.data.get("arguments") or {})] or cuts
         return candidates[-1] if candidates else None
 
     def healed(self) -> Event | None:
@@ -122,7 +126,7 @@ class Past:
         return fault if over is None or over.stamp < fault.stamp else None
 
 
-def struck(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]:
+def affected_nodes(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]:
     """Return the nodes that a fault affects, according to its arguments.
 
     If ``nodes`` is given, the result is limited to them, and a fault that names no node affects them all.
@@ -133,7 +137,7 @@ def struck(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]
     return [node for node in nodes if not names or node in names] if nodes else names
 
 
-def clock(seconds: float, *, digits: int = 0) -> str:
+def format_clock(seconds: float, *, digits: int = 0) -> str:
     """Format seconds as minutes and seconds: ``02:14`` or, with two digits, ``02:14.31``."""
     minutes, rest = divmod(max(seconds, 0.0), 60)
     # Truncate instead of rounding: 59.999 s is not yet the next minute.

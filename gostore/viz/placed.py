@@ -12,7 +12,7 @@ import traitlets
 from gostore.viz import still
 
 
-class Placed(anywidget.AnyWidget):
+class FallbackWidget(anywidget.AnyWidget):
     """A widget whose cell output is the static HTML from :meth:`still`, which the live widget replaces on screen.
 
     ``place`` is the id that links the output to the widget.
@@ -36,7 +36,7 @@ class Placed(anywidget.AnyWidget):
         """
 
     def _ipython_display_(self) -> None:
-        self._shown = still.mounts()
+        self._shown = still.supports_placeholders()
         if self._shown:
             still.show(self._bundle(), self.place)
         else:

@@ -18,20 +18,20 @@ from typing import Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest
-from gostore.viz.assets import HOME, small
-from gostore.viz.placed import Placed
+from gostore.viz.assets import HOME, build_widget_module
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.still import live
 
 CHOICES_MAX: Final = 12
 
 
-class Prediction(Placed):
+class Prediction(FallbackWidget):
     """A widget that asks a multiple-choice question, then runs an experiment; see :func:`predict`.
 
     ``choice`` is the chosen answer, or None. ``result`` is the value that the experiment returned.
     """
 
-    _esm = small(HOME / "predict.js")
+    _esm = build_widget_module(HOME / "predict.js")
     _css = (HOME / "predict.css").read_text(encoding="utf-8")
     question = traitlets.Unicode().tag(sync=True)
     choices = traitlets.List(traitlets.Unicode()).tag(sync=True)

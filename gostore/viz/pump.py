@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 STOP_TIMEOUT_S: Final = 5.0
 
 
-class Pump:
+class PeriodicThread:
     """A thread that calls ``work`` every ``interval_s`` seconds, or sooner after :meth:`nudge`, until :meth:`stop`.
 
     ``interval_s`` may be changed at any time and is measured from the last call. The thread pauses for ``rest_s`` after
@@ -87,8 +87,8 @@ class Pump:
             log.exception("an update failed in the view's thread %s", self._thread.name)
 
 
-class LoopPump(Pump):
-    """A :class:`Pump` that schedules its periodic calls on the event loop, for platforms without threads."""
+class PeriodicLoopTask(PeriodicThread):
+    """A :class:`PeriodicThread` that schedules its periodic calls on the event loop, for platforms without threads."""
 
     _next: asyncio.TimerHandle | None = None
     _worked_s = 0.0
@@ -125,4 +125,4 @@ class LoopPump(Pump):
             self._schedule(self._interval_s)
 
 
-pump_of_view: Final = LoopPump if IN_TAB else Pump
+pump_of_view: Final = PeriodicLoopTask if IN_TAB else PeriodicThread

@@ -16,12 +16,12 @@ import traitlets
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.stamps import stamp_wall_ms
-from gostore.viz.graph import Drawn
-from gostore.viz.motion import Moments
-from gostore.viz.past import EVENTS_MAX, KINDS, Past
+from gostore.viz.graph import ClusterGraph
+from gostore.viz.motion import AnimationFrames
+from gostore.viz.past import EVENTS_MAX, KINDS, RecentEvents
 from gostore.viz.sampling import Sampler, apply_states
 from gostore.viz.scene import cluster_picture, plural
-from gostore.viz.spacetime import natural
+from gostore.viz.spacetime import natural_sort_key
 from gostore.viz.svg import svg_of
 from gostore.viz.ticker import LINES_MAX, Ticker
 from gostore.viz.widget import PictureView
@@ -34,7 +34,7 @@ OUTSIDERS: Final = ("testbed", "client")
 """Names of event publishers that are not nodes."""
 
 
-def film_of(events: Iterable[Event]) -> dict[str, Any]:
+def build_playback(events: Iterable[Event]) -> dict[str, Any]:
     """Convert events to the playback data ``{"frames", "lines"}``, where ``lines`` are those of the event ticker.
 
     The frames are in order of time; each is ``{"t", "picture"}`` or ``{"t", "pulses"}``. Raises :class:`BadRequest` if
@@ -86,11 +86,11 @@ class Recording(PictureView):
     film = traitlets.Dict().tag(sync=True)
 
     def __init__(self, events: Iterable[Event], *, title: str = "") -> None:
-        film = film_of(events)
+        film = build_playback(events)
         pictures = [frame["picture"] for frame in film["frames"] if "picture" in frame]
         for picture in pictures:
             picture["title"] = title or f"Recorded run · {plural(len(picture['nodes']), 'node')}"
-        self._moments = Moments()
+        self._moments = AnimationFrames()
         for picture in pictures:
             self._moments.add(picture, {"owners": [], "arcs": []})
         super().__init__(picture=pictures[0], ring={"owners": [], "arcs": []}, film=film)
@@ -109,7 +109,7 @@ def _names(events: Iterable[Event]) -> list[str]:
             names[str(event.data["member"])] = None
         elif event.node not in OUTSIDERS and not event.node.startswith("client"):
             names[event.node] = None
-    return sorted(names, key=natural)
+    return sorted(names, key=natural_sort_key)
 
 
 def _initial_snapshot(names: list[str], events: list[Event], started_ms: int) -> dict[str, Any]:
@@ -176,5 +176,5 @@ def _apply_fault(
 
 
 def _picture(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any]:
-    past = Past(events[-EVENTS_MAX:], started_ms=snapshot["started_ms"])
-    return {**cluster_picture(Drawn(snapshot), past), "can": [], "ticker": []}
+    past = RecentEvents(events[-EVENTS_MAX:], started_ms=snapshot["started_ms"])
+    return {**cluster_picture(ClusterGraph(snapshot), past), "can": [], "ticker": []}

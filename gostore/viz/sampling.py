@@ -15,9 +15,9 @@ from typing import Any, Final
 from gostore.client.consensus import with_leader
 from gostore.core.events import Event
 from gostore.core.stamps import stamp_wall_ms
-from gostore.viz.past import DEADLY, struck
+from gostore.viz.past import DEADLY, affected_nodes
 from gostore.viz.scene import Picture
-from gostore.viz.sides import too_few
+from gostore.viz.sides import replica_shortfall
 from gostore.viz.ticker import Ticker
 
 LINKS_MAX: Final = 2000
@@ -149,7 +149,9 @@ class Gauges:
         down = [node for node in snapshot["nodes"] if not node.get("alive", True) and node.get("life") != "stopped"]
         held = sum(int(node.get("chunks", 0)) for node in snapshot["nodes"] if node not in down)
         lost = sum(int(node.get("chunks", 0)) for node in down)
-        if short := too_few(snapshot):  # every remaining node holds every chunk, so repair has no target for new copies
+        if short := replica_shortfall(
+            snapshot
+        ):  # every remaining node holds every chunk, so repair has no target for new copies
             return max(reported, short * held // sum(bool(node.get("alive", True)) for node in snapshot["nodes"]))
         if not lost:
             self._copies, self._repaired = held, True
@@ -163,12 +165,12 @@ class Gauges:
     def shown(self) -> list[dict[str, Any]]:
         """Return ``{"id", "label", "text", "points"}`` for each gauge. ``text`` is the newest point, formatted."""
         return [
-            {"id": name, "label": label, "text": figure(points[-1] if points else 0.0), "points": list(points)}
+            {"id": name, "label": label, "text": format_number(points[-1] if points else 0.0), "points": list(points)}
             for (name, (label, _)), points in zip(GAUGES.items(), self.points.values(), strict=True)
         ]
 
 
-def figure(value: float) -> str:
+def format_number(value: float) -> str:
     """Format a number for display, with a decimal only below 10: ``8,412``, ``3.1``, ``0``."""
     return f"{value:,.0f}" if value >= 10 or value == int(value) else f"{value:.1f}"
 
@@ -205,7 +207,7 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
             case "fault" if data["fault"] in DEADLY:
                 # Show the death at once: the next snapshot is delayed by timeouts on the dead nodes, and until then
                 # they would only appear as suspected.
-                for name in struck(data.get("arguments") or {}, list(nodes)):
+                for name in affected_nodes(data.get("arguments") or {}, list(nodes)):
                     nodes[name]["alive"] = False
             case "master" if data["epoch"] >= epoch:
                 master, epoch = data["member"], data["epoch"]

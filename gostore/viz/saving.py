@@ -39,7 +39,7 @@ def save(svg: str, path: str | Path) -> Path:
 
     Raises ``ValueError`` for any other suffix, and ``OSError``.
     """
-    path = checked(path)
+    path = check_image_path(path)
     if path.suffix.lower() == ".svg":
         path.write_text(svg, encoding="utf-8")
         return path
@@ -55,7 +55,7 @@ def save(svg: str, path: str | Path) -> Path:
     return path
 
 
-def checked(path: str | Path) -> Path:
+def check_image_path(path: str | Path) -> Path:
     """Return ``path`` as a ``Path``. Raises ``ValueError`` unless it ends in ``.pdf``, ``.png`` or ``.svg``."""
     path = Path(path)
     if path.suffix.lower() not in KINDS:
@@ -67,10 +67,10 @@ def checked(path: str | Path) -> Path:
 
 def draw(root: ElementTree.Element, ax: Axes, place: Transform) -> None:
     """Draw an SVG document on matplotlib axes. ``place`` transforms its pixels to display coordinates."""
-    _Pen(ax, root, place).draw(root, {"fill": "#000000", "font-size": "12"}, place, 0.0)
+    _SvgRenderer(ax, root, place).draw(root, {"fill": "#000000", "font-size": "12"}, place, 0.0)
 
 
-class _Pen:
+class _SvgRenderer:
     """Renders SVG elements on matplotlib axes. All get the same ``zorder``, which preserves the document's order."""
 
     def __init__(self, ax: Axes, root: ElementTree.Element, transform: Transform) -> None:
@@ -197,7 +197,7 @@ def save_figure(figure: Figure, path: str | Path, *, exact: bool = False) -> Pat
 
     If ``exact`` is true, the file has exactly the figure's size. Otherwise it is cropped to the content.
     """
-    path = checked(path)
+    path = check_image_path(path)
     write_figure(figure.savefig, path, dpi=PNG_DPI, bbox_inches=None if exact else "tight")
     return path
 

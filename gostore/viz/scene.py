@@ -15,19 +15,19 @@ from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.viz.consensus import consensus_panel, electing, few, lone, terms_led
+from gostore.viz.consensus import consensus_panel, count_leaderless, format_group_names, single_voter_groups, terms_led
 from gostore.viz.graph import circle, turn_of, width_of
-from gostore.viz.moment import LOOKS, Moment, moment_of
+from gostore.viz.moment import LOOKS, DisplayState, moment_of
 from gostore.viz.palette import OKABE_ITO, colors
-from gostore.viz.past import Past, clock
+from gostore.viz.past import RecentEvents, format_clock
 from gostore.viz.sides import is_cut
 from gostore.viz.story import news_of, story_of
-from gostore.viz.why import answers_of
+from gostore.viz.why import build_explanations
 
 if TYPE_CHECKING:
     import networkx as nx
 
-    from gostore.viz.graph import Drawn
+    from gostore.viz.graph import ClusterGraph
 
 LAYOUTS: Final = ("auto", "ring", "spring")
 NODE_EDGES_MAX: Final = 4000
@@ -40,7 +40,7 @@ _DRAWN = ("color", "pos", "look", "label", "x", "y", "counters", "share")
 Picture = dict[str, Any]
 
 
-def ring_of(graph: nx.DiGraph | Drawn) -> dict[str, Any]:
+def ring_of(graph: nx.DiGraph | ClusterGraph) -> dict[str, Any]:
     """Return the drawing data for the token ring of a cluster's graph. For any other graph it has no arcs."""
     owners = [str(node) for node in graph]
     index = {name: i for i, name in enumerate(owners)}
@@ -52,11 +52,11 @@ def ring_of(graph: nx.DiGraph | Drawn) -> dict[str, Any]:
     return {"owners": owners, "arcs": arcs}
 
 
-def cluster_picture(graph: nx.DiGraph | Drawn, past: Past | None = None) -> Picture:
+def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None = None) -> Picture:
     """Build the view model of a cluster's graph (:func:`gostore.viz.graph.graph_of`), without traffic or gauges.
 
     ``past`` holds the recent events, for the headline and the "why?" explanations. All displayed states come from one
-    :class:`~gostore.viz.moment.Moment`.
+    :class:`~gostore.viz.moment.DisplayState`.
     """
     about = graph.graph
     snapshot = {**about, "nodes": [{"name": str(name), **data} for name, data in graph.nodes(data=True)]}
@@ -70,11 +70,11 @@ def cluster_picture(graph: nx.DiGraph | Drawn, past: Past | None = None) -> Pict
         "title": f"GoStore · {plural(len(nodes), 'node')}",
         "name": str(about.get("name", "")),
         "facts": _headline(about),
-        "uptime": clock(about.get("time_s", 0.0)),
+        "uptime": format_clock(about.get("time_s", 0.0)),
         "time_s": about.get("time_s", 0.0),
         "story": story_of(moment),
         "news": news_of(moment),
-        "answers": answers_of(moment),
+        "answers": build_explanations(moment),
         "walls": walls_of(moment, nodes),
         "can": ["kill", "restart", "cut", "heal"] if running else [],
         "status": "live" if running else "stopped",
@@ -135,7 +135,7 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
     }
 
 
-def walls_of(moment: Moment, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:
+def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:
     """Return the boundaries to draw around each side of a partition except the first (the majority, if any).
 
     Each is [start, width] in clockwise turns, and ends between two neighbouring nodes on the circle. It may also
@@ -163,7 +163,7 @@ def plural(count: int, word: str) -> str:
     return f"{count:,} {word}" if count == 1 else f"{count:,} {word}s"
 
 
-def size(count: float) -> str:
+def format_bytes(count: float) -> str:
     """Format a number of bytes with decimal units, such as ``14 kB``."""
     for unit in ("B", "kB", "MB", "GB"):
         if count < 1000:
@@ -186,13 +186,13 @@ def _headline(about: Mapping[str, Any]) -> list[str]:
     return facts
 
 
-def _chips(moment: Moment) -> list[list[str]]:
+def _chips(moment: DisplayState) -> list[list[str]]:
     about = moment.snapshot
     chips = [[look, f"{len(names)} {word}"] for word, look in LOOKS.items() if (names := moment.named(word))]
-    if leaderless := electing(moment.groups):
+    if leaderless := count_leaderless(moment.groups):
         chips.append(["suspect", f"{plural(leaderless, 'group')} without a leader"])
-    if alone := lone(about, len(moment.states)):
-        chips.append(["alone", f"one voter: {few(alone)}"])
+    if alone := single_voter_groups(about, len(moment.states)):
+        chips.append(["alone", f"one voter: {format_group_names(alone)}"])
     if about.get("overload"):
         chips.append(["busy", "machine overloaded"])
     if moment.missing:
@@ -206,7 +206,7 @@ def copies(count: int) -> str:
     return "1 copy" if count == 1 else f"{count:,} copies"
 
 
-def _cluster_node(node: Mapping[str, Any], moment: Moment) -> dict[str, Any]:
+def _cluster_node(node: Mapping[str, Any], moment: DisplayState) -> dict[str, Any]:
     name = node["name"]
     word = moment.states[name]
     return {
@@ -223,7 +223,7 @@ def _cluster_node(node: Mapping[str, Any], moment: Moment) -> dict[str, Any]:
     }
 
 
-def _node_facts(data: Mapping[str, Any], moment: Moment) -> list[list[str]]:
+def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]]:
     name, about, groups = data["name"], moment.snapshot, moment.groups
     facts = [["state", moment.states[name] + (" · master" if moment.master == name else "")]]
     if moment.doubts[name] and moment.states[name] == "suspected":
@@ -249,7 +249,7 @@ def _node_facts(data: Mapping[str, Any], moment: Moment) -> list[list[str]]:
         facts.append(["holds", plural(len(data["shards_held"]), "shard")])
     facts.append(["owns", f"{data.get('share', 0.0) * 100:.0f} % of the ring"])
     if "chunks" in data:
-        facts.append(["chunks", f"{data['chunks']:,} · {size(data.get('bytes', 0))}"])
+        facts.append(["chunks", f"{data['chunks']:,} · {format_bytes(data.get('bytes', 0))}"])
     for key, value in (data.get("counters") or {}).items():
         facts.append([key.replace("_", " "), f"{value:,}" if isinstance(value, int) else str(value)])
     if data.get("stale"):
@@ -257,7 +257,7 @@ def _node_facts(data: Mapping[str, Any], moment: Moment) -> list[list[str]]:
     return facts
 
 
-def _summary(moment: Moment) -> list[list[str]]:
+def _summary(moment: DisplayState) -> list[list[str]]:
     about, nodes = moment.snapshot, moment.snapshot["nodes"]
     facts = [["cluster", str(about["name"])]] if about.get("name") else []
     if about.get("world"):
@@ -265,7 +265,7 @@ def _summary(moment: Moment) -> list[list[str]]:
     if about.get("kind") == "protocol":
         # Show the number of messages of each type first, as that interests students most.
         rows = about.get("messages", ())  # a recorded run has none
-        return facts + [[row["type"], f"{row['sent']:,} sent · {size(row['bytes'])}"] for row in rows]
+        return facts + [[row["type"], f"{row['sent']:,} sent · {format_bytes(row['bytes'])}"] for row in rows]
     facts.append(["master", moment.master or "none"])
     if about.get("placement"):
         facts.append(["placement", str(about["placement"])])
@@ -275,7 +275,7 @@ def _summary(moment: Moment) -> list[list[str]]:
     chunks = [data["chunks"] for data in nodes if "chunks" in data]
     if chunks:
         total = sum(data.get("bytes", 0) for data in nodes)
-        facts.append(["chunks", f"{sum(chunks):,} copies · {size(total)}"])
+        facts.append(["chunks", f"{sum(chunks):,} copies · {format_bytes(total)}"])
     if repair := about.get("repair"):
         facts.append(["repair", f"{copies(moment.missing)} missing · {repair.get('copied', 0):,} made"])
     return facts

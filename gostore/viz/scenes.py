@@ -40,7 +40,7 @@ STUCK_TIMEOUT_S: Final = 8.0
 ELECTION_TIMEOUT_S: Final = 60.0
 
 
-class Ended(Exception):
+class DemoClosed(Exception):
     """Raised in a lecture demo's thread to abort it when the user closes the demo."""
 
 
@@ -82,7 +82,7 @@ class Question:
     choices: Sequence[str]
 
 
-class Stage:
+class DemoContext:
     """The context of a running lecture demo: the cluster, its test files, and callbacks that control the display."""
 
     def __init__(self, cluster: Any, show: Callable[..., None], wait: Callable[[], None]) -> None:
@@ -166,21 +166,21 @@ Ending = tuple[int, str]
 
 
 @dataclass(frozen=True)
-class Scene:
+class LectureDemo:
     """A scripted lecture demo.
 
     ``ask`` returns the question for the audience. ``play`` runs the experiment and returns its :data:`Ending`.
     """
 
     title: str
-    ask: Callable[[Stage], Question]
-    play: Callable[[Stage], Ending]
+    ask: Callable[[DemoContext], Question]
+    play: Callable[[DemoContext], Ending]
     nodes_min: int = NODES_MIN
     in_class: bool = True
     """Whether the demo can run in a classroom cluster, where the teacher does not control the students' nodes."""
 
 
-def _ask_death(stage: Stage) -> Question:
+def _ask_death(stage: DemoContext) -> Question:
     victim = stage.others()[-1]
     return Question(
         f"{victim} is killed in the middle of its work. What becomes of the files that it holds?",
@@ -188,7 +188,7 @@ def _ask_death(stage: Stage) -> Question:
     )
 
 
-def _play_death(stage: Stage) -> Ending:
+def _play_death(stage: DemoContext) -> Ending:
     victim = stage.others()[-1]
     with stage.stop_at(
         f"{{node}} gets no answer from {victim}. Is {victim} dead, or only slow? No node can tell.",
@@ -201,7 +201,7 @@ def _play_death(stage: Stage) -> Ending:
     return 1, f"{count} of {FILES} files could be read while {victim} was dead."
 
 
-def _ask_cut(stage: Stage) -> Question:
+def _ask_cut(stage: DemoContext) -> Question:
     alone = stage.others()[-1]
     return Question(
         f"{alone} is cut off from all others, but clients can still reach it. A client asks it to write a file.",
@@ -209,7 +209,7 @@ def _ask_cut(stage: Stage) -> Question:
     )
 
 
-def _play_cut(stage: Stage) -> Ending:
+def _play_cut(stage: DemoContext) -> Ending:
     alone, path = stage.others()[-1], f"{HOME}/alone"
     with stage.stop_at(
         f"{{node}} gets no answer from {alone}. A cut network looks like a dead node.",
@@ -227,7 +227,7 @@ def _play_cut(stage: Stage) -> Ending:
     return 0, f"{alone} has written the file."
 
 
-def _ask_leader(stage: Stage) -> Question:
+def _ask_leader(stage: DemoContext) -> Question:
     voters = next(g["voters"] for g in stage.cluster.snapshot_sync()["groups"] if g["name"] == "masters")
     return Question(
         f"{stage.master} leads the cluster, and is killed now. Which node leads next?",
@@ -235,7 +235,7 @@ def _ask_leader(stage: Stage) -> Question:
     )
 
 
-def _play_leader(stage: Stage) -> Ending:
+def _play_leader(stage: DemoContext) -> Ending:
     old, voters = stage.master, _ask_leader(stage).choices
     events = stage.cluster.events
     since = events.position
@@ -256,7 +256,7 @@ def _play_leader(stage: Stage) -> Ending:
     return list(voters).index(new), f"{new} asked first, and a majority voted for it, in term {term}."
 
 
-def _ask_two(stage: Stage) -> Question:
+def _ask_two(stage: DemoContext) -> Question:
     pair = stage.others()[-2:]
     return Question(
         f"Each file has three copies. {names_of(pair)} are killed at the same moment. How many files can be read now?",
@@ -264,7 +264,7 @@ def _ask_two(stage: Stage) -> Question:
     )
 
 
-def _play_two(stage: Stage) -> Ending:
+def _play_two(stage: DemoContext) -> Ending:
     pair = stage.others()[-2:]
     with stage.stop_at(
         f"{{node}} gets no answer. Without {names_of(pair)}, some groups have lost two of their three voters.",
@@ -286,7 +286,7 @@ def _play_two(stage: Stage) -> Ending:
     )
 
 
-def _ask_tokens(stage: Stage) -> Question:
+def _ask_tokens(stage: DemoContext) -> Question:
     stage.cluster.install_sync("placement", OneToken)
     return Question(
         "Each node has one token, and owns the ring up to it. How much larger is the largest share than the smallest?",
@@ -294,7 +294,7 @@ def _ask_tokens(stage: Stage) -> Question:
     )
 
 
-def _play_tokens(stage: Stage) -> Ending:
+def _play_tokens(stage: DemoContext) -> Ending:
     with_one = stage.spread()
     stage.cluster.install_sync("placement", HundredTokens)
     with_hundred = stage.spread()
@@ -305,15 +305,15 @@ def _play_tokens(stage: Stage) -> Ending:
 
 
 SCENES: Final = (
-    Scene("A node dies", _ask_death, _play_death),
-    Scene("The network is cut", _ask_cut, _play_cut),
-    Scene("The leader dies", _ask_leader, _play_leader),
-    Scene("Two at once", _ask_two, _play_two, nodes_min=5, in_class=False),
-    Scene("One token a node, then a hundred", _ask_tokens, _play_tokens, in_class=False),
+    LectureDemo("A node dies", _ask_death, _play_death),
+    LectureDemo("The network is cut", _ask_cut, _play_cut),
+    LectureDemo("The leader dies", _ask_leader, _play_leader),
+    LectureDemo("Two at once", _ask_two, _play_two, nodes_min=5, in_class=False),
+    LectureDemo("One token a node, then a hundred", _ask_tokens, _play_tokens, in_class=False),
 )
 
 
-class Director:
+class DemoRunner:
     """Runs one lecture demo at a time in a background thread, and calls ``changed`` whenever :attr:`shown` changes."""
 
     def __init__(self, cluster: Any, changed: Callable[[], None]) -> None:
@@ -377,20 +377,20 @@ class Director:
             self.shown = {**self.shown, **news}
             self._changed()
 
-    def _run(self, scene: Scene, ended: threading.Event, before: threading.Thread | None) -> None:
+    def _run(self, scene: LectureDemo, ended: threading.Event, before: threading.Thread | None) -> None:
         go = self._go  # keep a reference: the next demo replaces `self._go`
 
         def wait() -> None:
             go.wait(ANSWER_TIMEOUT_S)
             go.clear()
             if ended.is_set():
-                raise Ended
+                raise DemoClosed
 
         def show(**news: Any) -> None:
             if not ended.is_set():
                 self._show(**news)
 
-        stage = Stage(self._cluster, show, wait)
+        stage = DemoContext(self._cluster, show, wait)
         try:
             if before is not None:  # the previous demo's thread may still be restoring the cluster
                 before.join(ANSWER_TIMEOUT_S)
@@ -405,7 +405,7 @@ class Director:
                 right, outcome = scene.play(stage)
                 show(step="end", right=right, text=outcome)
             wait()
-        except Ended:
+        except DemoClosed:
             pass
         except FAILS as error:
             show(step="failed", text=str(error) or type(error).__name__)
@@ -413,7 +413,7 @@ class Director:
             with contextlib.suppress(*FAILS):
                 self._restore(scene)
 
-    def _restore(self, scene: Scene) -> None:
+    def _restore(self, scene: LectureDemo) -> None:
         """Undo a demo's changes: heal its faults, restore the default placement and delete the test files."""
         repair(self._cluster)
         if scene.ask is _ask_tokens:

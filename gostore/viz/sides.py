@@ -12,7 +12,7 @@ from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
-class Side:
+class PartitionSide:
     """One side of a network partition: a set of running nodes that can reach each other.
 
     ``decides`` is true if the side has a quorum of the masters' group, which controls membership and therefore data
@@ -24,7 +24,7 @@ class Side:
     shards: int
 
 
-def sides_of(snapshot: Mapping[str, Any]) -> tuple[Side, ...]:
+def sides_of(snapshot: Mapping[str, Any]) -> tuple[PartitionSide, ...]:
     """Return the sides of the partition, the one with the quorum first; empty if all running nodes are connected."""
     running = [node["name"] for node in snapshot["nodes"] if node.get("alive", True) and not node.get("paused")]
     cut = {(link["from"], link["to"]) for link in snapshot.get("links", ()) if is_cut(link)}
@@ -58,18 +58,18 @@ def voters_of(snapshot: Mapping[str, Any]) -> Sequence[str]:
     return masters or [node["name"] for node in snapshot["nodes"]]
 
 
-def too_few(snapshot: Mapping[str, Any]) -> int:
+def replica_shortfall(snapshot: Mapping[str, Any]) -> int:
     """Return how many replicas every item lacks because fewer nodes are running than the replication factor."""
     members = [n for n in snapshot["nodes"] if n.get("life") != "stopped" and n["state"] != "left"]
     running = sum(bool(node.get("alive", True)) for node in members)
     return max(min(snapshot.get("replicas") or 0, len(members)) - running, 0) if running else 0
 
 
-def _side(nodes: Sequence[str], snapshot: Mapping[str, Any]) -> Side:
+def _side(nodes: Sequence[str], snapshot: Mapping[str, Any]) -> PartitionSide:
     groups = snapshot.get("groups") or ()
     voters = voters_of(snapshot)
     shards = sum(majority(nodes, group["voters"]) for group in groups if group["name"] != "masters")
-    return Side(tuple(nodes), majority(nodes, voters), shards)
+    return PartitionSide(tuple(nodes), majority(nodes, voters), shards)
 
 
 def majority(nodes: Sequence[str], voters: Sequence[str]) -> bool:

@@ -21,11 +21,11 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
-from gostore.trace.journal import places_in
-from gostore.viz.causes import PAUSE_S, explaining
+from gostore.trace.journal import select_indexes
+from gostore.viz.causes import PAUSE_S, select_explanation
 from gostore.viz.scene import plural
-from gostore.viz.spacetime_bands import BOTH, Band, bands_of, telling
-from gostore.viz.spacetime_words import words_of
+from gostore.viz.spacetime_bands import BOTH, Band, bands_of, effective_faults
+from gostore.viz.spacetime_words import describe_diagram_event
 
 EVENTS_MAX: Final = 120
 """Default maximum number of events (rows) in a diagram; about four screens."""
@@ -96,9 +96,9 @@ class SpaceTime:
         return text_diagram(self)
 
     def _ipython_display_(self) -> None:
-        from gostore.viz.diagram import Diagram
+        from gostore.viz.diagram import SpaceTimeWidget
 
-        Diagram(self)._ipython_display_()
+        SpaceTimeWidget(self)._ipython_display_()
 
     def _repr_html_(self) -> str:
         # Use an <img> element: JupyterLab hides inline SVG in an untrusted notebook.
@@ -141,7 +141,7 @@ def space_time(
     _within("width_px", width_px, WIDTH_PX_MIN, WIDTH_PX_MAX)
     wanted = tuple(CATEGORIES if categories is None else categories)
     causality = _causality(source)
-    fitting = frozenset(places_in(causality, (), nodes, wanted, since_s, until_s))
+    fitting = frozenset(select_indexes(causality, (), nodes, wanted, since_s, until_s))
     targets = [] if event is None else [event] if isinstance(event, Event) else list(event)
     turning_point = [] if too_late is None else [too_late]
     low = float("-inf") if since_s is None else since_s
@@ -160,7 +160,7 @@ def space_time(
     if event is None or isinstance(event, Event):
         shown = chosen[-events_max:]
     else:
-        explained = explaining(causality, node_targets, events_max) if node_targets else []
+        explained = select_explanation(causality, node_targets, events_max) if node_targets else []
         shown = [e for e in explained if e in targets or fits(e)]
     shown += [e for e in turning_point if e.kind != "fault" and e not in shown]
     faults = _injected_faults(causality) if "fault" in wanted else []
@@ -218,7 +218,7 @@ def _causality(source: Journal | Causality | Iterable[Event]) -> Causality:
 
 def _injected_faults(causality: Causality) -> list[Event]:
     """Return the faults that the testbed injected, without the duplicates that the affected nodes reported."""
-    faults = telling(event for event in causality.events if event.kind == "fault")
+    faults = effective_faults(event for event in causality.events if event.kind == "fault")
     return [fault for fault in faults if fault.node == TESTBED] or faults
 
 
@@ -226,10 +226,10 @@ def _nodes(events: Sequence[Event], faults: Sequence[Event]) -> tuple[str, ...]:
     """Choose the nodes to draw: the most recently active ones, then those that a fault names."""
     active = [event.node for event in reversed(events) if event.node != TESTBED]
     named = [node for fault in reversed(faults) if (node := fault.data["arguments"].get("node")) is not None]
-    return tuple(sorted(list(dict.fromkeys([*active, *named]))[:NODES_MAX], key=natural))
+    return tuple(sorted(list(dict.fromkeys([*active, *named]))[:NODES_MAX], key=natural_sort_key))
 
 
-def natural(name: str) -> list[Any]:
+def natural_sort_key(name: str) -> list[Any]:
     """Return a key for natural sorting, in which n10 comes after n9."""
     return [(1, int(part)) if part.isdigit() else (0, part) for part in re.split(r"(\d+)", name)]
 
@@ -259,7 +259,7 @@ def _rows(causality: Causality, events: Sequence[Event]) -> tuple[DiagramRow, ..
     for event in events:
         send = causality.cause(event) if event.kind == "recv" else None
         source = None if send is None else row_of.get(causality.position(send))
-        rows.append(DiagramRow(event, words_of(event, send), source))
+        rows.append(DiagramRow(event, describe_diagram_event(event, send), source))
     return tuple(rows)
 
 

@@ -10,8 +10,8 @@ from typing import Any
 from gostore.core.events import Event
 from gostore.faults.vocabulary import NETWORK_FAULTS
 from gostore.trace import Causality
-from gostore.viz.past import struck
-from gostore.viz.spacetime_words import ENTER, LEAVE, lets_in, words_of
+from gostore.viz.past import affected_nodes
+from gostore.viz.spacetime_words import ENTER, LEAVE, describe_diagram_event, grants_lock
 
 DOWN, PAUSED, NETWORK, DISK = "down", "paused", "network", "disk"
 INSIDE, BOTH = "inside", "both"
@@ -74,7 +74,7 @@ def _critical_sections(
                 wanted[operation] = lock_label
             elif name in LEAVE and (event.node, lock_label) in since:
                 held.append((event.node, lock_label, since.pop((event.node, lock_label)), key(event)))
-        elif lets_in(event):
+        elif grants_lock(event):
             since[event.node, wanted.get(operation, "inside")] = key(event)
     held += [(node, lock_label, begun, (float("inf"), 0)) for (node, lock_label), begun in since.items()]
     held = [section for section in held if section[0] in nodes and section[2] <= rows[-1] and section[3] >= rows[0]]
@@ -114,8 +114,8 @@ class _Bands:
             if look in (DOWN, DISK):
                 self.close(at, (look,), node, None if look == DOWN else str(kind))
             if not _has_zero_strength(arguments):
-                words = words_of(event)
-                self._open += [(at, name, look, str(kind), words) for name in struck(arguments, self._nodes)]
+                words = describe_diagram_event(event)
+                self._open += [(at, name, look, str(kind), words) for name in affected_nodes(arguments, self._nodes)]
 
     def close(
         self, at: tuple[float, int], looks: Sequence[str], node: str | None = None, fault: str | None = None
@@ -141,7 +141,7 @@ def _look(kind: Any, arguments: Mapping[str, Any]) -> str | None:
     return DISK if kind in ("slow_disk", "full_disk") else None
 
 
-def telling(faults: Iterable[Event]) -> list[Event]:
+def effective_faults(faults: Iterable[Event]) -> list[Event]:
     """Return the faults without those that have no effect, such as a delay of 0 s or resetting a healthy disk."""
     slow: set[tuple[str, Any]] = set()
     effective = []

@@ -9,8 +9,8 @@ from xml.sax.saxutils import escape, quoteattr
 
 from gostore.core.events import Event
 from gostore.trace.export import TESTBED
-from gostore.viz.ink import FONT, dark, ink, printable
-from gostore.viz.past import struck
+from gostore.viz.ink import FONT, dark_style_sheet, ink, printable
+from gostore.viz.past import affected_nodes
 from gostore.viz.spacetime import DiagramRow, SpaceTime
 from gostore.viz.spacetime_bands import BOTH, DISK, DOWN, INSIDE, NETWORK, PAUSED
 from gostore.viz.spacetime_words import label_of, short
@@ -112,7 +112,7 @@ def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
         f'<svg xmlns="http://www.w3.org/2000/svg" class="gst" viewBox="0 0 {layout.width} {layout.height}" '
         f'width="{layout.width}" height="{layout.height}" {FONT} font-size="12" role="img" '
         f"aria-label={quoteattr(words)}>",
-        f"<style>{dark('gst')}</style>" if follows_reader else "",
+        f"<style>{dark_style_sheet('gst')}</style>" if follows_reader else "",
         f'<rect {ink("paper")} width="{layout.width}" height="{layout.height}" rx="{6 if follows_reader else 0}"/>',
         *(_text(MARGIN_PX, MARGIN_PX + 14 + TITLE_PX * i, line, "title") for i, line in enumerate(layout.title)),
         _text(MARGIN_PX, layout.note_y, _cut(diagram.note, int(layout.width / 6.9)), "muted"),
@@ -293,7 +293,7 @@ def _times(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
     out: list[str] = []
-    names = _Names(diagram, layout)
+    names = _ArrowLabels(diagram, layout)
     stubs = _stubs(diagram)
     for index, (row, y) in enumerate(zip(diagram.rows, layout.ys, strict=True)):
         x = layout.columns.get(row.event.node)
@@ -315,7 +315,7 @@ def _of_row(index: int, shapes: str) -> str:
     return f'<g data-row="{index}">{shapes}</g>'
 
 
-class _Names:
+class _ArrowLabels:
     """Places message labels on arrows where they do not overlap. The labels at the right show the text regardless."""
 
     def __init__(self, diagram: SpaceTime, layout: Layout) -> None:
@@ -377,7 +377,7 @@ def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 def _fault(event: Event, y: float, nodes: Sequence[str], layout: Layout) -> list[str]:
     """Draw a fault as a horizontal line across the affected nodes, with a bar on each."""
-    xs = [layout.columns[node] for node in struck(event.data.get("arguments", {}), nodes)]
+    xs = [layout.columns[node] for node in affected_nodes(event.data.get("arguments", {}), nodes)]
     if not xs:
         return []
     out = [f'<path {ink("s-fault")} d="M{min(xs):.1f} {y:g}H{max(xs):.1f}" stroke-width="1.5" stroke-dasharray="5 3"/>']

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from gostore.viz.past import struck
+from gostore.viz.past import affected_nodes
 from gostore.viz.spacetime_bands import BOTH, DISK, DOWN, INSIDE, NETWORK, PAUSED
 from gostore.viz.spacetime_words import short
 
@@ -53,7 +53,7 @@ def _track(diagram: SpaceTime, index: int, columns: Mapping[str, int], width: in
         track[column] = next((_TRACKS[look] for look in _TRACKS if look in looks), "|")
     at = columns.get(row.event.node)
     if row.event.kind == "fault":
-        for node in struck(row.event.data["arguments"], diagram.nodes):
+        for node in affected_nodes(row.event.data["arguments"], diagram.nodes):
             track[columns[node]] = "#"
     elif at is not None:
         if row.source is not None:

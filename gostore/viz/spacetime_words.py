@@ -9,7 +9,7 @@ from gostore.core.events import Event
 from gostore.protocol.texts import text_of_content
 from gostore.viz.fault_words import fault_words
 from gostore.viz.ink import printable
-from gostore.viz.scene import plural, size
+from gostore.viz.scene import format_bytes, plural
 
 PROTOCOL: Final = "protocol"
 """The value of the ``service`` field in the events for messages of a user-defined protocol."""
@@ -21,13 +21,13 @@ LEAVE: Final = frozenset({"release", "leave", "unlock"})
 """Request names that release a lock. ``ENTER`` holds those that acquire one."""
 
 
-def lets_in(event: Event) -> bool:
+def grants_lock(event: Event) -> bool:
     """Return whether an event is a reply that grants a lock to a client."""
     data = event.data
     return event.kind == "reply" and data["name"] in ENTER and data["ok"] and data["value"] != "False"
 
 
-def words_of(event: Event, send: Event | None = None) -> str:
+def describe_diagram_event(event: Event, send: Event | None = None) -> str:
     """Describe an event in a few words, without its node. For a receive, ``send`` is the matching send."""
     data = event.data
     if event.kind == "send":
@@ -57,7 +57,7 @@ def _list(values: Sequence[Any]) -> str:
     return few if len(values) <= KEYS_SHOWN else f"{few} and {len(values) - KEYS_SHOWN} more"
 
 
-def answer_words(data: Mapping[str, Any]) -> str:
+def describe_reply_event(data: Mapping[str, Any]) -> str:
     """Describe a ``reply`` event, given its data. An example is "may enter"."""
     value = str(data["value"])
     if not data["ok"]:
@@ -79,15 +79,15 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "conflict": lambda d: f"conflict {d['container']} {d['key']}, shard {d['shard']}",
     "shard_primary": lambda d: f"serves shard {d['shard']}, generation {d['generation']}: {_list(d['replicas'])}",
     "raft_leader": lambda d: f"leads {d['group']}, term {d['term']}",
-    "raft_snapshot": lambda d: f"snapshot of {d['group']}, index {d['index']}, {size(d['bytes'])}",
+    "raft_snapshot": lambda d: f"snapshot of {d['group']}, index {d['index']}, {format_bytes(d['bytes'])}",
     "raft_configuration": lambda d: f"members of {d['group']}, index {d['index']}: {_list(d['voters'])}",
     "transaction_recovered": lambda d: f"{d['outcome']} of {d['transaction']}, abandoned by its coordinator",
     "wal_sync": lambda d: f"sync of {plural(d['records'], 'record')}, {d['duration_s'] * 1000:.1f} ms",
-    "fs_write": lambda d: f"wrote {d['path']}, {size(d['size'])}",
+    "fs_write": lambda d: f"wrote {d['path']}, {format_bytes(d['size'])}",
     "request": lambda d: f"is asked: {d['name']} {', '.join(d['args'])}".rstrip(),
-    "reply": answer_words,
+    "reply": describe_reply_event,
     "deliver": lambda d: f"delivers {d['value']}",
-    "saved": lambda d: f"has saved {size(d['bytes'])}",
+    "saved": lambda d: f"has saved {format_bytes(d['bytes'])}",
     "note": lambda d: f"prints {printable(d['text'])}",
     "node_failed": lambda d: f"failed in {d['callback']}: {d['error']}" + (f", line {d['line']}" if d["line"] else ""),
     "fault": fault_words,

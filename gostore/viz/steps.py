@@ -17,12 +17,12 @@ from gostore.core.events import Event
 from gostore.testbed.attributes import CALLBACKS_MAX
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
-from gostore.viz.assets import HOME, small
+from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.causes import REACTIONS, steps_of
-from gostore.viz.placed import Placed
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.scene import plural
-from gostore.viz.spacetime import natural, space_time
-from gostore.viz.spacetime_words import LEAVE, label_of, lets_in, words_of
+from gostore.viz.spacetime import natural_sort_key, space_time
+from gostore.viz.spacetime_words import LEAVE, describe_diagram_event, grants_lock, label_of
 from gostore.viz.still import live_image
 
 if TYPE_CHECKING:
@@ -37,10 +37,10 @@ ABOUT_ROWS: Final = 200
 DOWN: Final = ("kill", "power_cut")
 
 
-class Steps(Placed):
+class Steps(FallbackWidget):
     """A widget that plays a protocol run one callback at a time. Raises :class:`BadRequest` if there are no steps."""
 
-    _esm = small(HOME / "cards.js", HOME / "steps.js")
+    _esm = build_widget_module(HOME / "cards.js", HOME / "steps.js")
     _css = (HOME / "cards.css").read_text(encoding="utf-8")
     title = traitlets.Unicode().tag(sync=True)
     names = traitlets.List(traitlets.Unicode()).tag(sync=True)
@@ -57,7 +57,7 @@ class Steps(Placed):
         frames = list(frames_of(causality, changes))
         if not frames:
             raise BadRequest("this journal has no events of nodes, so there is nothing to play")
-        names = sorted({name for frame in frames for name in frame["nodes"]}, key=natural)
+        names = sorted({name for frame in frames for name in frame["nodes"]}, key=natural_sort_key)
         # Skip the start-up of the nodes, which shows nothing of interest.
         first_active = next((number for number, frame in enumerate(frames) if frame["kind"] != "node_started"), 0)
         if about:
@@ -150,7 +150,7 @@ def _frame(causality: Causality, step: list[Event], change: AttributeChange | No
 def state_after(events: Sequence[Event]) -> str | None:
     """Return a node's status label after these events ("inside", "down" or ""), or None if they do not change it."""
     for event in reversed(events):
-        if lets_in(event):
+        if grants_lock(event):
             return "inside"
         if (event.kind == "request" and event.data["name"] in LEAVE) or event.kind == "node_started":
             return ""
@@ -174,7 +174,7 @@ def _sentence(step: list[Event], send: Event | None) -> str:
     """Describe a step in one sentence, such as ``n3 gets "may I? 1" from n2, sends "ok" to n2``."""
     first = step[0]
     if first.node == TESTBED:
-        return words_of(first)
+        return describe_diagram_event(first)
     parts = []
     sent: dict[str, list[str]] = {}
     for event in step:
@@ -183,7 +183,7 @@ def _sentence(step: list[Event], send: Event | None) -> str:
         elif event.kind == "send":
             sent.setdefault(label_of(event), []).append(str(event.data["to"]))
         else:
-            parts.append(words_of(event))
+            parts.append(describe_diagram_event(event))
     parts += [f'sends "{text}" to {", ".join(dict.fromkeys(to))}' for text, to in sent.items()]
     begin = f"{first.node}" if first.kind in REACTIONS else f"{first.node}: a timer expires;"
     return f"{begin} {', '.join(parts)}"

@@ -38,7 +38,7 @@ def live_image(place: str, svg: str, about: str) -> str:
     return live(place, image(svg, about))
 
 
-def mounts() -> bool:
+def supports_placeholders() -> bool:
     """Return whether this kernel's front end lets a widget render into the placeholder in a static output."""
     return not any(name.startswith(WIDGETS_ONLY) for name in os.environ)
 

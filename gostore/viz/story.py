@@ -1,7 +1,7 @@
 """The live view's headline: one sentence on what is happening in the cluster, and one on what it means.
 
-The text is meant to be read in a lecture hall, and is a pure function of a :class:`~gostore.viz.moment.Moment`. The
-most serious problem comes first, and every node that is not online is named.
+The text is meant to be read in a lecture hall, and is a pure function of a :class:`~gostore.viz.moment.DisplayState`.
+The most serious problem comes first, and every node that is not online is named.
 """
 
 from __future__ import annotations
@@ -9,27 +9,27 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from gostore.viz.moment import GONE, Moment
+from gostore.viz.moment import GONE, DisplayState
 from gostore.viz.past import CUTS
-from gostore.viz.sides import too_few
+from gostore.viz.sides import replica_shortfall
 
 NUMBERS: Final = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 NAMED_MAX: Final = 6
 SHARDS_NAMED_MAX: Final = 3
 
 
-def story_of(moment: Moment) -> dict[str, str]:
+def story_of(moment: DisplayState) -> dict[str, str]:
     """Return the headline as ``{"head", "more"}``: what is happening, and what it means."""
     head, more = _story(moment)
     return {"head": head, "more": more}
 
 
-def news_of(moment: Moment) -> str:
+def news_of(moment: DisplayState) -> str:
     """Return a headline that omits the consequences, for use while the audience is asked to predict them."""
     return f"The network is cut. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
 
 
-def _story(moment: Moment) -> tuple[str, str]:
+def _story(moment: DisplayState) -> tuple[str, str]:
     if not moment.snapshot.get("begun", True):
         return "The cluster has not been started.", "Write cluster = await gs.launch(5), and open the view again."
     if not moment.snapshot.get("running", True):
@@ -55,7 +55,7 @@ def _story(moment: Moment) -> tuple[str, str]:
     return head, f"{moment.master} is the master: it keeps the list of members.{away}"
 
 
-def _returning(moment: Moment) -> bool:
+def _returning(moment: DisplayState) -> bool:
     """Return whether all nodes that are not online are merely recovering from a partition that has healed."""
     healed, names = moment.past.healed(), moment.named("joining", "suspected")
     faults = [moment.past.blow(name) for name in names]
@@ -69,14 +69,14 @@ def _returning(moment: Moment) -> bool:
 _TROUBLES: Final = ("down", "paused", "suspected", "starting", "joining", "leaving")
 
 
-def _troubles(moment: Moment, words: Sequence[str] = _TROUBLES) -> str:
+def _troubles(moment: DisplayState, words: Sequence[str] = _TROUBLES) -> str:
     """List the nodes that are not online, by state: ``n2 is down, n4 and n5 are joining.``"""
     by_state = [(word, moment.named(word)) for word in words]
     phrases = [f"{names_of(names)} {_is(names)} {word}" for word, names in by_state if names]
     return f"{', '.join(phrases)}." if phrases else ""
 
 
-def _what_next(moment: Moment) -> str:
+def _what_next(moment: DisplayState) -> str:
     """Explain what happens with the nodes that are paused, suspected, starting, joining or leaving."""
     if names := moment.named("paused"):
         return f"{_subject(names)} {_do(names, 'run')} no code; to the others {_it(names)} {_do(names, 'look')} dead."
@@ -91,7 +91,7 @@ def _what_next(moment: Moment) -> str:
     return f"{_subject(names)} {_do(names, 'hand')} over {_its(names)} data first."
 
 
-def _after_a_death(moment: Moment, down: Sequence[str]) -> list[str]:
+def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
     """Explain, in a few sentences, the consequences of these nodes being down."""
     lost = [group["name"] for group in moment.groups if group["state"] == "no quorum"]
     if lost:
@@ -105,7 +105,7 @@ def _after_a_death(moment: Moment, down: Sequence[str]) -> list[str]:
         return ["The others have not agreed on it yet: they wait for an answer for a moment."]
     election = _election(moment)
     its = _its(down)
-    if too_few(moment.snapshot):
+    if replica_shortfall(moment.snapshot):
         more = [f"{_copies(moment.missing).capitalize()} missing."] if moment.missing else []
         return [*election, f"The others do {its} work, but are too few to hold new copies.", *more]
     if moment.missing:
@@ -115,7 +115,7 @@ def _after_a_death(moment: Moment, down: Sequence[str]) -> list[str]:
     return [*election, f"The others do {its} work, and every file has all its copies."]
 
 
-def _election(moment: Moment) -> list[str]:
+def _election(moment: DisplayState) -> list[str]:
     """Describe the election of a new master, if one is running or followed a fault; otherwise return no sentence."""
     masters = next((group for group in moment.groups if group["name"] == "masters"), None)
     if masters is None:
@@ -134,7 +134,7 @@ def _election(moment: Moment) -> list[str]:
     return [f"{moment.master} is the new master: {many} of {number_of(voters)} voted for it."]
 
 
-def _partition(moment: Moment) -> tuple[str, str]:
+def _partition(moment: DisplayState) -> tuple[str, str]:
     sides, snapshot = moment.sides, moment.snapshot
     first, rest = sides[0], [name for side in sides[1:] for name in side.nodes]
     also = f" {_troubles(moment)}".rstrip()
@@ -161,7 +161,7 @@ def _partition(moment: Moment) -> tuple[str, str]:
     return head, f"{election}Writes go on at {names_of(first.nodes)}. {refusal}"
 
 
-def _protocol(moment: Moment) -> tuple[str, str]:
+def _protocol(moment: DisplayState) -> tuple[str, str]:
     snapshot = moment.snapshot
     protocol = snapshot.get("protocol") or "your protocol"
     head = _troubles(moment, ("down", "paused"))

@@ -13,7 +13,7 @@ from typing import Any, Final
 from xml.sax.saxutils import escape, quoteattr
 
 from gostore.viz.ink import printable
-from gostore.viz.motion import Moment, in_turn
+from gostore.viz.motion import Moment, animate_frames
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
 from gostore.viz.scene import Picture
 
@@ -57,10 +57,12 @@ def svg_of(
     height = RING_PX + 2 * MARGIN_PX + 30
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
-        f'role="img" aria-label={quoteattr(words_of(picture))} style="{FONT}">',
+        f'role="img" aria-label={quoteattr(picture_alt_text(picture))} style="{FONT}">',
         _textures(picture),
         f'<rect width="{width}" height="{height}" fill="{paper}"/>',
-        in_turn([_moment(frame, frame_ring, stable=stable) for frame, frame_ring in [*before, (picture, ring or {})]]),
+        animate_frames(
+            [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in [*before, (picture, ring or {})]]
+        ),
     ]
     return printable("".join([*parts, "</svg>"]))
 
@@ -137,7 +139,7 @@ def arc_path(middle: tuple[float, float], inner: float, outer: float, start: flo
     )
 
 
-def merged(arcs: Sequence[Sequence[float]]) -> list[tuple[float, float, int]]:
+def merge_arcs(arcs: Sequence[Sequence[float]]) -> list[tuple[float, float, int]]:
     """Merge adjacent ring arcs that have the same first owner, and return them as (start, width, first owner)."""
     out: list[tuple[float, float, int]] = []
     for start, width, owner, *_ in arcs:
@@ -165,7 +167,7 @@ def _ring(ring: Mapping[str, Any], picture: Picture, middle: tuple[float, float]
     tints = {node["id"]: node["color"] for node in picture["nodes"]}
     inner = outer - BAND_PX
     paths: dict[int, list[str]] = {}
-    for start, width, owner in merged(ring.get("arcs", ())):
+    for start, width, owner in merge_arcs(ring.get("arcs", ())):
         # Leave a gap of under a pixel between neighbours, or less if the segment itself is very narrow.
         gap = min(0.8 / (2 * math.pi * outer), width * 0.25)
         paths.setdefault(owner, []).append(arc_path(middle, inner, outer, start + gap / 2, width - gap))
@@ -360,7 +362,7 @@ def text_at(
     return f'{below if halo else ""}<text {attributes} fill="{color}">{escape(text)}</text>'
 
 
-def words_of(picture: Picture) -> str:
+def picture_alt_text(picture: Picture) -> str:
     """Return the alternative text of a picture: its title, and the nodes with their states."""
     nodes = ", ".join(f"{n['label']} {n['state']}".strip() for n in picture["nodes"][:50])
     return f"{picture['title']}: {nodes}"

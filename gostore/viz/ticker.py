@@ -14,9 +14,9 @@ from typing import Any, Final
 from gostore.core.events import KINDS, Event
 from gostore.core.stamps import stamp_wall_ms
 from gostore.viz.fault_words import fault_words
-from gostore.viz.past import clock
-from gostore.viz.scene import plural, size
-from gostore.viz.spacetime_words import words_of
+from gostore.viz.past import format_clock
+from gostore.viz.scene import format_bytes, plural
+from gostore.viz.spacetime_words import describe_diagram_event
 
 LINES_MAX: Final = 60
 """Maximum number of lines that the ticker keeps. The oldest are dropped."""
@@ -117,7 +117,7 @@ class Ticker:
             "id": line.id,
             "ms": line.stamp_ms,
             "t": round(since_ms / 1000, 3),
-            "time": clock(since_ms / 1000, digits=2),
+            "time": format_clock(since_ms / 1000, digits=2),
             "mark": mark_of(line.event),
             "tag": line.event.category,
             "text": describe(line),
@@ -129,7 +129,7 @@ def describe(line: Line) -> str:
     """Return the text of a ticker line."""
     event, words = line.event, _WORDS.get(line.event.kind)
     if words is None:
-        text = f"{event.node} {words_of(event)}"
+        text = f"{event.node} {describe_diagram_event(event)}"
     else:
         text = words(event.data, event.node, _are(line.subjects), line.nodes)
     return f"{text} and {line.count - 1:,} more" if event.kind in _FREQUENT and line.count > 1 else text
@@ -230,16 +230,18 @@ _WORDS: Final[dict[str, _Words]] = {
     "wal_recovered": lambda d, n, *_: f"{n} read its log: {plural(d['records'], 'record')}, torn {d['torn_bytes']} B",
     "disk_failed": lambda d, n, *_: f"{n}: disk failed at {d['what']}: {d['error']}",
     "conflict": lambda d, n, *_: f"{n} aborted a transaction: conflict on {d['container']}/{d['key']}",
-    "shard_synced": lambda d, n, *_: f"{n} copied shard {d['shard']} from {d['source']}, {size(d['bytes'])}",
-    "raft_snapshot": lambda d, n, *_: f"{n} installed a snapshot of {d['group']}, {size(d['bytes'])}",
+    "shard_synced": lambda d, n, *_: f"{n} copied shard {d['shard']} from {d['source']}, {format_bytes(d['bytes'])}",
+    "raft_snapshot": lambda d, n, *_: f"{n} installed a snapshot of {d['group']}, {format_bytes(d['bytes'])}",
     "raft_configuration": lambda d, *_: f"{d['group']} is held by {_plain(d['voters'])}",
     "transaction_recovered": lambda d, n, *_: (
         f"{n} resolves a transaction that its coordinator abandoned, shard {d['shard']}: {d['outcome']}"
     ),
-    "fs_write": lambda d, *_: f"write {d['path']} v{d['version']}, {size(d['size'])} in {_ms(d['duration_s'])} ms",
+    "fs_write": lambda d, *_: (
+        f"write {d['path']} v{d['version']}, {format_bytes(d['size'])} in {_ms(d['duration_s'])} ms"
+    ),
     "fs_delete": lambda d, *_: f"delete {d['path']}, {d['entries']} entries",
     "repair_started": lambda d, n, *_: f"{n} repairs {plural(d['missing'], 'chunk')}, epoch {d['epoch']}",
-    "repair_done": lambda d, n, *_: f"{n} copied {plural(d['copied'], 'chunk')}, {size(d['bytes'])}",
+    "repair_done": lambda d, n, *_: f"{n} copied {plural(d['copied'], 'chunk')}, {format_bytes(d['bytes'])}",
     "fault": lambda d, *_: fault_words(d),
     "policy_installed": lambda d, _, __, nodes: f"{d['slot']} is {d['name']} on {_by(nodes)}",
     "policy_failed": lambda d, _, __, nodes: f"{d['slot']} {d['name']} failed on {_some(nodes)}: {d['error']}",

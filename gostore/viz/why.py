@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from gostore.core.events import Event
 from gostore.viz.consensus import GROUPS_MAX
-from gostore.viz.moment import GONE, Moment
-from gostore.viz.past import DEADLY, Past, struck
-from gostore.viz.sides import majority, too_few, voters_of
+from gostore.viz.moment import GONE, DisplayState
+from gostore.viz.past import DEADLY, RecentEvents, affected_nodes
+from gostore.viz.sides import majority, replica_shortfall, voters_of
 from gostore.viz.story import names_of
 
 GAUGES: Final = ("calls", "gossip", "commits", "missing")
@@ -23,7 +23,7 @@ Words = tuple[str, str]
 """An explanation, as (title, text)."""
 
 
-def answers_of(moment: Moment) -> dict[str, list[str]]:
+def build_explanations(moment: DisplayState) -> dict[str, list[str]]:
     """Return all "why?" explanations for one picture, as a mapping from topic name to ``[title, text]``."""
     names = [f"node:{name}" for name in moment.states]
     names += [f"group:{group['name']}" for group in moment.groups[:GROUPS_MAX]]
@@ -32,7 +32,7 @@ def answers_of(moment: Moment) -> dict[str, list[str]]:
     return {name: list(why(name, moment)) for name in names}
 
 
-def why(about: str, moment: Moment) -> Words:
+def why(about: str, moment: DisplayState) -> Words:
     """Return the title and text that explain the topic ``about``. For an unknown topic, the text says so."""
     kind, _, name = about.partition(":")
     if kind == "node" and name in moment.states:
@@ -46,7 +46,7 @@ def why(about: str, moment: Moment) -> Words:
     return f"Why {name or about}?", "No information about it is available."
 
 
-def _node(name: str, moment: Moment) -> Words:
+def _node(name: str, moment: DisplayState) -> Words:
     state, past = moment.states[name], moment.past
     match state:
         case "down" | "stopped":
@@ -89,7 +89,7 @@ def _node(name: str, moment: Moment) -> Words:
     return f"How is {name}?", f"It runs{when}, answers the others, and every node counts it as a member."
 
 
-def _cut(name: str, moment: Moment) -> tuple[str, str]:
+def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
     """Return a sentence that describes the partition, and a phrase that counts the voters on this node's side."""
     side = next(side for side in moment.sides if name in side.nodes)
     fault = moment.past.cut(name)
@@ -103,7 +103,7 @@ def _cut(name: str, moment: Moment) -> tuple[str, str]:
     )
 
 
-def _cut_off(name: str, moment: Moment) -> Words:
+def _cut_off(name: str, moment: DisplayState) -> Words:
     cut, votes = _cut(name, moment)
     return f"Why is {name} cut off?", (
         f"{cut} On its side: {votes}, which is not a majority; {name} runs, but cannot decide. To the others, a node "
@@ -111,7 +111,7 @@ def _cut_off(name: str, moment: Moment) -> Words:
     )
 
 
-def _dead(name: str, moment: Moment) -> Words:
+def _dead(name: str, moment: DisplayState) -> Words:
     node, past = moment.node(name), moment.past
     life = node.get("life")
     if life == "stopped" and not moment.snapshot.get("running", True):
@@ -138,25 +138,25 @@ def _dead(name: str, moment: Moment) -> Words:
     return f"Why is {name} down?", words
 
 
-def _end(name: str, life: str | None, events: Sequence[Event], past: Past) -> tuple[str, Event | None]:
+def _end(name: str, life: str | None, events: Sequence[Event], past: RecentEvents) -> tuple[str, Event | None]:
     """Return a sentence on why a node stopped, and the responsible event. ``life`` is empty for an unknown process."""
     for event in reversed(events):
         if event.node == name and event.kind == "node_stopping":
             return f"It gave up at {past.at(event)}: {event.data['reason']}.", event
         if event.node == name and event.kind == "node_failed":
             return f"It failed at {past.at(event)} in {event.data['callback']}: {event.data['error']}.", event
-        hit = event.kind == "fault" and name in struck(event.data.get("arguments") or {})
+        hit = event.kind == "fault" and name in affected_nodes(event.data.get("arguments") or {})
         if hit and event.data["fault"] in DEADLY:
             return f"Its process was killed at {past.at(event)}, as by a crash.", event
     if life:
         return "Its process has ended.", None
     cut = past.cut(name)
-    if cut is not None and name in struck(cut.data.get("arguments") or {}):
+    if cut is not None and name in affected_nodes(cut.data.get("arguments") or {}):
         return f"The network was cut at {past.at(cut)}, and nobody knows whether it still runs.", cut
     return "It does not answer any more.", None
 
 
-def _master(moment: Moment) -> Words:
+def _master(moment: DisplayState) -> Words:
     if not moment.master:
         return "Why is there no master?", "The nodes that may become master have no majority, or are still voting."
     masters = next((group for group in moment.groups if group["name"] == "masters"), None)
@@ -165,7 +165,7 @@ def _master(moment: Moment) -> Words:
     return f"Why is {moment.master} the master?", "It leads the group that keeps the list of members."
 
 
-def _group(group: Mapping[str, Any], moment: Moment) -> Words:
+def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
     name, leader, voters, past = group["name"], group["leader"], group["voters"], moment.past
     alone = ""
     if group.get("decides_alone"):
@@ -217,7 +217,7 @@ def _group(group: Mapping[str, Any], moment: Moment) -> Words:
     return f"Why does {leader} lead {name}?", f"{reason} {agreed}{alone}"
 
 
-def _gauge(name: str, moment: Moment) -> Words:
+def _gauge(name: str, moment: DisplayState) -> Words:
     nodes = moment.snapshot["nodes"]
     if name != "missing":
         counts = {node["name"]: int((node.get("counters") or {}).get(name, 0)) for node in nodes}
@@ -230,7 +230,7 @@ def _gauge(name: str, moment: Moment) -> Words:
     where = (
         f"They were on nodes that are down: {', '.join(down)}." if down else "The nodes that hold them have changed."
     )
-    if too_few(moment.snapshot):
+    if replica_shortfall(moment.snapshot):
         return title, f"{where} Too few nodes are left to hold new ones."
     started = moment.past.last("repair_started")
     now = f"Repair began at {moment.past.at(started)}." if started else "Repair begins when the members have agreed."

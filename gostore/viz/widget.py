@@ -18,13 +18,13 @@ import traitlets
 
 from gostore.viz.assets import script, style
 from gostore.viz.graph import graph_of
-from gostore.viz.live import UPDATE_S, Live
-from gostore.viz.motion import Moments
-from gostore.viz.placed import Placed
+from gostore.viz.live import UPDATE_S, LiveViewController
+from gostore.viz.motion import AnimationFrames
+from gostore.viz.placed import FallbackWidget
 from gostore.viz.saving import save
 from gostore.viz.scene import graph_picture, node_ids, plural, ring_of
 from gostore.viz.still import live_image
-from gostore.viz.svg import svg_of, words_of
+from gostore.viz.svg import picture_alt_text, svg_of
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 __all__ = ["ClusterView", "GraphView", "PictureView"]
 
 
-class PictureView(Placed):
+class PictureView(FallbackWidget):
     """Base class of the cluster and graph widgets: the front end, its data, and a static fallback image."""
 
     _esm = script()
@@ -55,7 +55,7 @@ class PictureView(Placed):
         return save(self.svg(), path)
 
     def still(self) -> str:
-        return live_image(self.place, self._moving(), words_of(self.picture))
+        return live_image(self.place, self._moving(), picture_alt_text(self.picture))
 
     def _moving(self) -> str:
         """Return the SVG that a notebook shows without a kernel. Subclasses may animate it."""
@@ -69,7 +69,7 @@ class PictureView(Placed):
         return {**data, "image/svg+xml": svg_of(self.picture, self.ring, stable=True)}, metadata
 
 
-class ClusterView(PictureView, Live):
+class ClusterView(PictureView, LiveViewController):
     """The notebook widget that shows a cluster live: ``cluster.view()``.
 
     ``source`` is a cluster, or any object that implements :class:`gostore.viz.source.ViewSource`. The view stops
@@ -79,7 +79,7 @@ class ClusterView(PictureView, Live):
     def __init__(self, source: ViewSource, *, update_s: float = UPDATE_S) -> None:
         self._prepare(source, update_s)
         picture, ring = self._drawn()
-        self._moments = Moments()
+        self._moments = AnimationFrames()
         self._moments.add(picture, ring)
         super().__init__(picture=picture, ring=ring)
         self.on_msg(lambda _, content, __: self.receive(content))
@@ -107,7 +107,7 @@ class ClusterView(PictureView, Live):
 
     def close(self) -> None:
         """Stop updating the live view. The last picture stays on the page."""
-        Live.close(self)
+        LiveViewController.close(self)
         super().close()
 
 

@@ -10,13 +10,14 @@ from gostore.workloads.echo import Echo, UniqueIds
 from gostore.workloads.kafka import Kafka
 from gostore.workloads.registers import Registers
 from gostore.workloads.sets import Broadcast, GrowOnlySet
-from gostore.workloads.transactions import Appends, Writes
+from gostore.workloads.transactions import ListAppendWorkload, RwRegisterWorkload
 from gostore.workloads.workload import Workload
 
 WORKLOADS: Final[dict[str, type[Workload]]] = {
     workload.name: workload
     for workload in (
-        Echo, UniqueIds, Broadcast, GrowOnlySet, GrowOnlyCounter, UpDownCounter, Registers, Appends, Writes, Kafka,
+        Echo, UniqueIds, Broadcast, GrowOnlySet, GrowOnlyCounter, UpDownCounter, Registers, ListAppendWorkload,
+        RwRegisterWorkload, Kafka,
     )
 }  # fmt: skip
 

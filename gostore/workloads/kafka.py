@@ -123,10 +123,10 @@ class Kafka(Workload):
                 client.to_commit = highest
 
     def judge(self, history: History) -> Judgement:
-        return _Judge(history).judge()
+        return _KafkaChecker(history).judge()
 
 
-class _Judge:
+class _KafkaChecker:
     """Checks the history of a ``kafka`` run for lost, duplicated, skipped and reordered messages."""
 
     def __init__(self, history: History) -> None:

@@ -18,7 +18,7 @@ BUFFER_BYTES: Final = 1 << 40
 
 
 @dataclass(slots=True)
-class Uniform(Link):
+class UniformLink(Link):
     """A link whose latency is uniformly distributed between 0 and twice the mean."""
 
     def draw_s(self, rng: random.Random) -> float:
@@ -26,14 +26,14 @@ class Uniform(Link):
 
 
 @dataclass(slots=True)
-class Exponential(Link):
+class ExponentialLink(Link):
     """A link whose latency is exponentially distributed: mostly short, but sometimes many times the mean."""
 
     def draw_s(self, rng: random.Random) -> float:
         return rng.expovariate(1 / self.latency_s) + self.delay_s + self.jitter_s * rng.random()
 
 
-DISTRIBUTIONS: Final = {"constant": Link, "uniform": Uniform, "exponential": Exponential}
+DISTRIBUTIONS: Final = {"constant": Link, "uniform": UniformLink, "exponential": ExponentialLink}
 
 
 def network(latency_ms: float, distribution: str) -> NetConfig:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from gostore.check.answer import Lines
+from gostore.check.answer import MultilineText
 from gostore.check.history import History, Outcome
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
@@ -67,7 +67,7 @@ class Result:
         more = len(self.problems) - SHOWN_MAX
         lines = [f"{self.workload}: {self.verdict}", *self.problems[:SHOWN_MAX]]
         lines += [f"and {more} more"] if more > 0 else []
-        return Lines("\n  ".join(lines + ([] if self.figures["watched"] else [UNWATCHED])))
+        return MultilineText("\n  ".join(lines + ([] if self.figures["watched"] else [UNWATCHED])))
 
     __repr__ = __str__
 
@@ -86,7 +86,7 @@ class Result:
 
 
 @dataclass(slots=True)
-class Asker:
+class WorkloadClient:
     """One client of a workload, which sends one request at a time to ``node``.
 
     ``process`` identifies it in the history, and ``client`` in messages. Both may change after an unknown outcome.
@@ -214,7 +214,7 @@ class WorkloadRun:
         self.history = History(kind.model, now=lambda: cluster.sim.now)
         self.history.run, self.history.seed = cluster, cluster.seed
         self._workers = [
-            Asker(number, names[number % len(names)], number, number + 1) for number in range(plan.workers)
+            WorkloadClient(number, names[number % len(names)], number, number + 1) for number in range(plan.workers)
         ]
         self._clients = plan.workers
         self._wrong: list[tuple[float, str]] = []
@@ -263,7 +263,7 @@ class WorkloadRun:
                 worker.free = False
                 group.create_task(self._serve(worker, request))
 
-    async def _read_last(self, worker: Asker) -> None:
+    async def _read_last(self, worker: WorkloadClient) -> None:
         end_s = asyncio.get_running_loop().time() + LAST_READS_S
         while (request := self._workload.last(worker.number, worker.process)) is not None:
             if await self._serve(worker, request) and request.last:
@@ -272,7 +272,7 @@ class WorkloadRun:
                 return
             await asyncio.sleep(LAST_PAUSE_S)
 
-    async def _serve(self, worker: Asker, request: Request) -> bool:
+    async def _serve(self, worker: WorkloadClient, request: Request) -> bool:
         """Send one request of a client and record it. Returns whether it succeeded."""
         await self._set_up()
         history = self.history

@@ -9,11 +9,11 @@ import random
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Final
 
-from gostore.check.entries import HistoryLine, Reading
+from gostore.check.entries import HistoryLine, HistoryReadOptions
 from gostore.check.history import History
 from gostore.check.lists import REGISTERS, transactions_history
 from gostore.check.models import freeze
-from gostore.check.registers import known_order, sources, txn_of
+from gostore.check.registers import find_reads_from, known_order, txn_of
 from gostore.check.serial import check_registers
 from gostore.check.serializability import Anomaly, check_serializable, cycles
 from gostore.core.errors import BadRequest
@@ -51,7 +51,7 @@ def forbids(model: str, anomaly: Anomaly) -> bool:
     return True
 
 
-class Appends(Workload):
+class ListAppendWorkload(Workload):
     """The ``txn-list-append`` workload: transactions read lists and append values that are unique per key."""
 
     name = "txn-list-append"
@@ -96,7 +96,7 @@ class Appends(Workload):
         return given[2] is None or self.write != "append" or isinstance(given[2], list)
 
     def judge(self, history: History) -> Judgement:
-        checked = transactions_history(_lines(history), "history", Reading())
+        checked = transactions_history(_lines(history), "history", HistoryReadOptions())
         judgement = Judgement(history=checked)
         anomalies = self._anomalies(checked, judgement)
         broken = [anomaly for anomaly in anomalies if forbids(self._model, anomaly)]
@@ -118,7 +118,7 @@ class Appends(Workload):
         return result.anomalies
 
 
-class Writes(Appends):
+class RwRegisterWorkload(ListAppendWorkload):
     """The ``txn-rw-register`` workload: transactions read and write registers."""
 
     name = "txn-rw-register"
@@ -136,7 +136,7 @@ class Writes(Appends):
         txns = [txn_of(operation) for operation in history]
         # Some programs return 0 for a register that was never written. Written values start at 1, so 0 is unambiguous.
         first = 0 if any(value == 0 for txn in txns for value in txn.reads.values()) else None
-        order = known_order(sources(txns, first), strict=strict)
+        order = known_order(find_reads_from(txns, first), strict=strict)
         anomalies = [Anomaly(name, (), text) for name, text in order.anomalies] + cycles(order)
         return anomalies + (
             [cycle for cycle in cycles(order, ("rt",)) if cycle.name.endswith("-realtime")] if strict else []

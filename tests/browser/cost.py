@@ -25,7 +25,7 @@ import driver
 import psutil
 
 import gostore as gs
-from gostore.viz.page import Page
+from gostore.viz.page import LiveViewServer
 
 SETTLE_S: Final = 6.0
 """The election and the first repair are over, and the page has its fonts."""
@@ -110,7 +110,7 @@ def measure_page(nodes: int, seconds: float) -> dict[str, dict[str, float]]:
 
     async def serve() -> None:
         stop = asyncio.Event()
-        async with Page(cluster) as page:
+        async with LiveViewServer(cluster) as page:
             address.put((page.url, asyncio.get_running_loop(), stop))
             await stop.wait()
 

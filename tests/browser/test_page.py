@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.viz.page import Page
+from gostore.viz.page import LiveViewServer
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
 
@@ -28,7 +28,7 @@ def served() -> Iterator[tuple[Any, str]]:
         over.extend([asyncio.get_running_loop(), stop])
         async with gs.launch(3) as cluster:
             await cluster.watch("message", "db", "fs")
-            async with Page(cluster) as page:
+            async with LiveViewServer(cluster) as page:
                 said.put((cluster, page.url))
                 await stop.wait()
 

@@ -22,7 +22,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
-from gostore.viz.page import Page
+from gostore.viz.page import LiveViewServer
 from tests.support.truth import READ, contradictions, seconds
 
 ACTIONS = int(os.environ.get("TRUTH_ACTIONS", "200"))
@@ -38,7 +38,7 @@ def paged(cluster: Any) -> Iterator[str]:
 
     async def serve() -> None:
         stop = asyncio.Event()
-        async with Page(cluster) as page:
+        async with LiveViewServer(cluster) as page:
             said.put((page.url, asyncio.get_running_loop(), stop))
             await stop.wait()
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from gostore.viz.recording import film_of
+from gostore.viz.recording import build_playback
 from tests.support.modules import load
 
 HERE = Path(__file__).parent
@@ -203,7 +203,7 @@ def test_a_recorded_run_lists_what_has_happened_so_far(
     for word in ("kill", "restart"):
         source.at_s += 10
         run.append(source.event("testbed", "fault", fault=word, arguments={"node": "n2"}))
-    film = film_of(run)
+    film = build_playback(run)
     page = opened({"picture": film["frames"][0]["picture"], "ring": {"owners": [], "arcs": []}, "film": film})
     assert events(page) == ["n1, n2, n3 are ready, epoch 1"]
     bar = query(page, ".gs-range")[0]

@@ -9,9 +9,9 @@ from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
 from gostore.check import History, Outcome
-from gostore.check.distinct import contradiction
+from gostore.check.distinct import find_contradiction
 from gostore.check.models import MODELS
-from gostore.check.search import Budget, Found, Problem, Search
+from gostore.check.search import Budget, Problem, Search, SearchOutcome
 
 KINDS = {"register": ["read", "read", "write", "cas"], "key_value": ["get", "get", "put", "append"]}
 
@@ -63,10 +63,10 @@ def histories(draw: st.DrawFn, model: str) -> History:
 @given(data=st.data())
 def test_agrees_with_the_search(model: str, data: st.DataObject) -> None:
     operations = list(data.draw(histories(model)))
-    found = contradiction(MODELS[model], operations)
+    found = find_contradiction(MODELS[model], operations)
     event(f"{model}: {'no answer' if found is None else 'not' if found else 'linearizable'}")
     if found is None:
         return
     for part, expected in ((operations, bool(found)), (found, bool(found))):
         problem = Problem.of(MODELS[model], part)
-        assert (Search(problem, Budget()).run([problem.start]) is Found.NONE) == expected
+        assert (Search(problem, Budget()).run([problem.start]) is SearchOutcome.NONE) == expected

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from gostore.check import History, Verdict, check_linearizable, read_history
-from gostore.check.edn import Reader, Unreadable
+from gostore.check.edn import EdnSyntaxError, Reader
 from gostore.check.formats import LINE_CHARACTERS_MAX
 from gostore.cli import main
 from gostore.core.errors import BadRequest
@@ -229,5 +229,5 @@ def test_numbers_as_clojure_prints_and_reads_them() -> None:
     text = "[1N -2 +3 1.5M 1e3 3/4 0x1F -2r101 ##NaN - +x]"
     assert next(Reader(text).forms()) == [1, -2, 3, 1.5, 1000.0, 0.75, 31, -5, "##NaN", "-", "+x"]
     for wrong in ("9" * 5000, "2r9", "1r1", f"{'9' * 900}/7"):
-        with pytest.raises(Unreadable):
+        with pytest.raises(EdnSyntaxError):
             list(Reader(wrong).forms())

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from gostore.client import local
-from gostore.client.local import OF_A_CLUSTER, Skipped, holds_cluster, make_link, replacing, scan, set_aside
+from gostore.client.local import OF_A_CLUSTER, SkippedEntries, atomic_replace, holds_cluster, make_link, scan, set_aside
 from gostore.client.record import write_record
 from gostore.core.errors import BadRequest
 from gostore.recovery.copies import refuse_copy
@@ -20,7 +20,7 @@ OLD_CLUSTER = Path(__file__).parent.parent / "formats" / "v1" / "cluster"
 
 
 def write(path: Path, content: bytes, **options: Any) -> None:
-    with replacing(path, **options) as out:
+    with atomic_replace(path, **options) as out:
         out.write(content)
 
 
@@ -45,11 +45,11 @@ def test_a_cluster_is_left_out_unless_it_is_named_itself(tmp_path: Path) -> None
     node.mkdir(parents=True)
     refuse_copy(node)
     write_record(node.parent, {"secret": "s", "nodes": {}}, durable=False)
-    skipped = Skipped(lambda line: None)
+    skipped = SkippedEntries(lambda line: None)
     assert [entry.path for entry in scan(tmp_path, skipped)] == ["d"]
     assert skipped.listed == [[str(node.parent), OF_A_CLUSTER]]
     assert list(skipped.unread) == list(skipped.kept) == ["d/.gostore"]
-    skipped = Skipped(lambda line: None)
+    skipped = SkippedEntries(lambda line: None)
     assert "n1/anchor" in [entry.path for entry in scan(node.parent, skipped)]
     assert not skipped.listed
 

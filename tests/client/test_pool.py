@@ -5,7 +5,7 @@ from contextlib import aclosing
 
 import pytest
 
-from gostore.client.pool import in_order
+from gostore.client.pool import map_in_order
 
 
 def test_results_come_in_order_with_a_bounded_number_under_way() -> None:
@@ -23,7 +23,7 @@ def test_results_come_in_order_with_a_bounded_number_under_way() -> None:
             running -= 1
             return item
 
-        assert [item async for item in in_order(range(10), work, 3)] == list(range(10))
+        assert [item async for item in map_in_order(range(10), work, 3)] == list(range(10))
         assert 1 < most <= 3
 
     asyncio.run(main())
@@ -44,7 +44,7 @@ def test_whoever_stops_early_leaves_nothing_running() -> None:
             ended.append(item)
 
     async def main() -> None:
-        async with aclosing(in_order(range(100), work, 4)) as results:
+        async with aclosing(map_in_order(range(100), work, 4)) as results:
             assert await anext(results) == 0
             await all_begun.wait()
         assert ended == [0, 1, 2, 3]
@@ -57,7 +57,7 @@ def test_an_error_comes_in_its_turn() -> None:
         return 1 // (item - 1)
 
     async def main() -> None:
-        async with aclosing(in_order(range(3), work, 3)) as results:
+        async with aclosing(map_in_order(range(3), work, 3)) as results:
             assert await anext(results) == -1
             with pytest.raises(ZeroDivisionError):
                 await anext(results)

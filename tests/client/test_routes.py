@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.client import routes
-from gostore.client.routes import FRESH_S, Routes
+from gostore.client.routes import FRESH_S, LeaderCache
 from gostore.core.errors import BadRequest, NotFound
 
 KEYS = [f"key {number}" for number in range(24)]
@@ -21,7 +21,7 @@ def cluster():
         cluster.wait_settled_sync()
         cluster.db.create_container_sync("a")
         cluster.db.create_container_sync("parts", separator="/")
-        cluster._connection._routes = Routes(cluster._connection)
+        cluster._connection._routes = LeaderCache(cluster._connection)
         yield cluster
 
 

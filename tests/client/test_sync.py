@@ -217,14 +217,14 @@ def test_a_file_that_changes_after_it_was_listed_has_its_new_time(
     cluster: Testbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
 ) -> None:
     fill(tmp_path, "d/g", "f")
-    making = trees.make_together
+    making = trees.mkdir_in_batches
 
     async def change(*arguments: Any) -> Any:  # the files come after the directories
         (tmp_path / "f").write_text("F")
         os.utime(tmp_path / "f", ns=(10**18, 10**18))
         return await making(*arguments)
 
-    monkeypatch.setattr(trees, "make_together", change)
+    monkeypatch.setattr(trees, "mkdir_in_batches", change)
     getattr(cluster.fs, way)(tmp_path, f"/changing-{way}")
     assert cluster.fs.read_sync(f"/changing-{way}/f") == b"F"
     assert cluster.fs.header_sync(f"/changing-{way}/f")["modified_ns"] == 10**18

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.client.local import LINK_TYPE
-from gostore.client.together import FILES_MAX, SIZE_BYTES_MAX, SMALL_SIZE_BYTES, groups
+from gostore.client.together import FILES_MAX, SIZE_BYTES_MAX, SMALL_SIZE_BYTES, batch_small_files
 from gostore.core.errors import IsADirectory, Timeout
 from gostore.testbed import Testbed
 
@@ -42,7 +42,7 @@ ITEMS = st.lists(st.tuples(st.sampled_from("ab"), st.integers(0, SMALL_SIZE_BYTE
 
 @given(ITEMS)
 def test_groups_hold_what_may_travel_together(items: list[tuple[str, int] | None]) -> None:
-    found = list(groups(items, lambda item: item))
+    found = list(batch_small_files(items, lambda item: item))
     assert [item for group in found for item in group] == items
     for group in found:
         assert 1 <= len(group) <= FILES_MAX

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from gostore.client.window import FIRST, LEAST, SLOW_S, Window
+from gostore.client.window import FIRST, LEAST, SLOW_S, WriteWindow
 from gostore.sim.world import World
 
 
-def write_many(count: int, takes_s: Callable[[int], float]) -> tuple[Window, int, float]:
+def write_many(count: int, takes_s: Callable[[int], float]) -> tuple[WriteWindow, int, float]:
     """So many writes at once, each of which takes ``takes_s(writes under way)``; the most under way, and the time."""
-    window, most = Window(), 0
+    window, most = WriteWindow(), 0
 
     async def write() -> None:
         nonlocal most
@@ -50,7 +50,7 @@ def test_a_slow_cluster_gets_few_at_a_time_and_answers_them_in_time() -> None:
 
 def test_a_turn_that_was_cancelled_is_passed_on() -> None:
     async def scenario() -> None:
-        window = Window()
+        window = WriteWindow()
         running = [asyncio.create_task(hold(window)) for _ in range(FIRST)]
         await asyncio.sleep(0)
         waiting = [asyncio.create_task(hold(window)) for _ in range(3)]
@@ -64,7 +64,7 @@ def test_a_turn_that_was_cancelled_is_passed_on() -> None:
         async with asyncio.timeout(1), window.turn():
             assert window.under_way == 1
 
-    async def hold(window: Window) -> None:
+    async def hold(window: WriteWindow) -> None:
         async with window.turn():
             await asyncio.sleep(1.0)
 

@@ -17,7 +17,7 @@ from gostore.cluster import (
     View,
     Watchers,
     changes_between,
-    found,
+    initial_shard_members,
     shard_key,
 )
 from gostore.cluster.ring import CheckedPlacement
@@ -127,8 +127,8 @@ def test_who_leads_and_who_founded_is_handed_on() -> None:
 
 def test_the_founders_are_the_owners() -> None:
     view = view_of(*(member(number) for number in range(1, 6)))
-    assert found(view, 3) == tuple(view.resolve(shard_key(shard)).owners for shard in range(3))
-    assert found(view_of(), 2) == ((), ())
+    assert initial_shard_members(view, 3) == tuple(view.resolve(shard_key(shard)).owners for shard in range(3))
+    assert initial_shard_members(view_of(), 2) == ((), ())
 
 
 def test_changes_are_merged_in_order_and_illegal_ones_left_out() -> None:

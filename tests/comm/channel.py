@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from gostore.comm import calls
-from gostore.comm.calls import Callee, Caller, CallLimits, Conversation, OutCall, Session
+from gostore.comm.calls import Callee, CalleeState, Caller, CallLimits, OutCall, Session
 
 LIMITS = CallLimits(attempt_timeout_s=0.25, attempts_max=8, calls_in_flight_max=64, answers_kept_max=16)
 
@@ -104,7 +104,7 @@ class CallerNode:
     def __init__(self, world: World, name: str, incarnation: int) -> None:
         self.world, self.name, self.incarnation = world, name, incarnation
         self.core = Caller(world.limits, world.rng)
-        self.conversation = Conversation("callee")
+        self.conversation = CalleeState("callee")
         self.outcomes: dict[int, Outcome] = {}
         self.timer_s = float("inf")
 

@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gostore.comm import calls
-from gostore.comm.calls import Callee, Caller, CallLimits, Conversation
+from gostore.comm.calls import Callee, CalleeState, Caller, CallLimits
 from gostore.core.errors import Unavailable
 
 from .channel import LIMITS, CalleeNode, World
@@ -286,7 +286,7 @@ def test_a_caller_with_a_long_call_pays_for_its_answers_itself() -> None:
 
 
 def test_calls_in_flight_are_bounded_and_a_cancelled_one_makes_room() -> None:
-    core, conversation = Caller(LIMITS, random.Random(1)), Conversation("b")
+    core, conversation = Caller(LIMITS, random.Random(1)), CalleeState("b")
     started = [core.start(conversation, 0.0, 5.0)[0] for _ in range(LIMITS.calls_in_flight_max)]
     with pytest.raises(Unavailable):
         core.start(conversation, 0.0, 5.0)
@@ -298,7 +298,7 @@ def test_calls_in_flight_are_bounded_and_a_cancelled_one_makes_room() -> None:
 
 
 def test_passive_calls_are_bounded_in_number_and_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
-    core, conversation = Caller(LIMITS, random.Random(1)), Conversation("b")
+    core, conversation = Caller(LIMITS, random.Random(1)), CalleeState("b")
     large = calls.PASSIVE_SIZE_BYTES_MAX // 2
     held = [core.start(conversation, 0.0, 5.0, passive=True, size_bytes=large)[0] for _ in range(2)]
     with pytest.raises(Unavailable, match="redirected"):
@@ -314,7 +314,7 @@ def test_passive_calls_are_bounded_in_number_and_bytes(monkeypatch: pytest.Monke
 
 
 def test_a_passive_call_waits_to_be_nudged() -> None:
-    core, conversation = Caller(LIMITS, random.Random(1)), Conversation("b")
+    core, conversation = Caller(LIMITS, random.Random(1)), CalleeState("b")
     call, action = core.start(conversation, 0.0, 5.0, passive=True)
     assert action == calls.HELLO
     assert core.next_due_s() == 5.0
@@ -330,7 +330,7 @@ def test_a_passive_call_waits_to_be_nudged() -> None:
 
 
 def test_a_new_session_takes_the_old_ones_calls_with_it() -> None:
-    core, conversation = Caller(LIMITS, random.Random(1)), Conversation("b")
+    core, conversation = Caller(LIMITS, random.Random(1)), CalleeState("b")
     call, _ = core.start(conversation, 0.0, 50.0)
     core.met(conversation, 1)
     core.greeted(conversation, core.greeting(conversation, 0.0), 1, 9, 0.0)

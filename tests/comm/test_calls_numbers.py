@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from gostore.comm import calls
-from gostore.comm.calls import Callee, Caller, CallLimits, Conversation, Session
+from gostore.comm.calls import Callee, CalleeState, Caller, CallLimits, Session
 from gostore.core.errors import Unavailable
 from tests.support.chance import Steady
 
 from .channel import LIMITS
 
 
-def linked(jitter: float = 0.5, limits: CallLimits = LIMITS, now_s: float = 0.0) -> tuple[Caller, Conversation]:
+def linked(jitter: float = 0.5, limits: CallLimits = LIMITS, now_s: float = 0.0) -> tuple[Caller, CalleeState]:
     """A caller that has just met its callee: incarnation 7, session 3."""
-    core, conversation = Caller(limits, Steady(jitter)), Conversation("b")
+    core, conversation = Caller(limits, Steady(jitter)), CalleeState("b")
     core.met(conversation, 7)
     assert core.greeted(conversation, core.greeting(conversation, now_s), 7, 3, now_s) == ([], [])
     return core, conversation
@@ -76,7 +76,7 @@ def test_one_who_was_heard_just_now_needs_no_hello() -> None:
     for idle_s, expected in ((0.0, calls.SEND), (2.999, calls.SEND), (3.0, calls.HELLO), (1e9, calls.HELLO)):
         core, conversation = linked(now_s=10.0)
         assert core.start(conversation, 10.0 + idle_s, 1e10)[1] == expected
-    assert Caller(LIMITS, Steady()).start(Conversation("new"), -1e9, 0.0)[1] == calls.HELLO
+    assert Caller(LIMITS, Steady()).start(CalleeState("new"), -1e9, 0.0)[1] == calls.HELLO
     # What was sent once is sent again without a hello: it is bound to a session.
     core, conversation = linked()
     call, _ = core.start(conversation, 0.0, 1e9, passive=True)
@@ -85,7 +85,7 @@ def test_one_who_was_heard_just_now_needs_no_hello() -> None:
 
 
 def test_one_hello_at_a_time_under_one_id_until_it_is_answered() -> None:
-    core, conversation = Caller(LIMITS, Steady()), Conversation("b")
+    core, conversation = Caller(LIMITS, Steady()), CalleeState("b")
     core.met(conversation, 7)
     hello_id = core.greeting(conversation, 10.0)
     assert hello_id > 0
@@ -103,12 +103,12 @@ def test_one_hello_at_a_time_under_one_id_until_it_is_answered() -> None:
 
 
 def test_numbers_are_given_once_and_count_from_one() -> None:
-    core, conversation = Caller(LIMITS, Steady()), Conversation("b")
+    core, conversation = Caller(LIMITS, Steady()), CalleeState("b")
     assert core.acknowledged_below(conversation) == 1
     ids = [core.new_id(), core.start(conversation, 0.0, 1.0)[0].id, core.greeting(conversation, 0.0), core.new_id()]
     assert ids == [1, 2, 3, 4]
     assert core.acknowledged_below(conversation) == 2
-    assert core.acknowledged_below(Conversation("c")) == 5
+    assert core.acknowledged_below(CalleeState("c")) == 5
     assert [call.id for call in core.outstanding()] == [2]
     assert core.get(2) is core.outstanding()[0]
     assert core.get(3) is None
@@ -278,7 +278,7 @@ def test_sessions_count_up_and_belong_to_one_life_of_the_caller() -> None:
 
 def test_calls_of_one_callee_do_not_hold_up_those_of_another() -> None:
     core, one = linked()
-    other = Conversation("c")
+    other = CalleeState("c")
     first, _ = core.start(one, 0.0, 9.0)
     second, _ = core.start(other, 0.0, 9.0)
     core.sent(first)

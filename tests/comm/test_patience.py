@@ -13,7 +13,7 @@ import pytest
 
 from gostore.client.connection import Connection, client_env
 from gostore.comm import Call, Endpoint, calls, remote, service
-from gostore.comm.calls import Caller, Conversation
+from gostore.comm.calls import CalleeState, Caller
 from gostore.config import CommConfig
 from gostore.core.address import Address
 from gostore.core.errors import Timeout, Unavailable
@@ -28,9 +28,9 @@ from .conftest import SECRET, WAIT_S, Echo, Net, Run, until
 MIB = 1024 * 1024
 
 
-def start(*, repeatable: bool, met: bool) -> tuple[Caller, Conversation]:
+def start(*, repeatable: bool, met: bool) -> tuple[Caller, CalleeState]:
     """A call at time 0 with a deadline of 30 s and a patience of 1.5 s, to a callee that was ``met`` before."""
-    caller, conversation = Caller(LIMITS, random.Random(1)), Conversation("callee")
+    caller, conversation = Caller(LIMITS, random.Random(1)), CalleeState("callee")
     if met:
         conversation.session, conversation.heard_s = 1, 0.0
     call, action = caller.start(conversation, 0.0, 30.0, patience_s=1.5, repeatable=repeatable)

@@ -19,7 +19,7 @@ from gostore.consensus import (
     Raft,
     RaftTunables,
     ReadState,
-    Restored,
+    RestoredState,
     Snapshot,
 )
 from gostore.consensus.messages import (
@@ -50,7 +50,7 @@ class Bench:
         self.state = [b"state"]
         self.full = False
         self.later: list[tuple[str, Message]] = []
-        restored = Restored.of(HardState(term, vote, commit), start, configuration, list(self.log))
+        restored = RestoredState.of(HardState(term, vote, commit), start, configuration, list(self.log))
         self.raft = Raft("n1", restored, self, replace(TUNABLES, **tunables), random.Random(0), now_s)
 
     def entries(self, first: int, last: int) -> Iterable[LogEntry]:

@@ -31,7 +31,7 @@ from gostore.consensus import (
     RaftTunables,
     ReadState,
     Ready,
-    Restored,
+    RestoredState,
     Snapshot,
     message_from_wire,
 )
@@ -125,7 +125,7 @@ class Node:
         self.restore(self.medium.state, self.medium.start)
         rng = random.Random(f"{self.world.seed} {self.name} {self.lives}")
         medium = self.medium
-        restored = Restored.of(medium.hard, medium.start, medium.configuration, list(medium.entries))
+        restored = RestoredState.of(medium.hard, medium.start, medium.configuration, list(medium.entries))
         self.raft = Raft(self.name, restored, self, self.world.tunables, rng, self.world.now_s)
 
     def restore(self, state: bytes, point: Point) -> None:

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from gostore.consensus import COMMAND, ORIGIN, Configuration, HardState, LogEntry, Point
 from gostore.consensus import journal as module
 from gostore.consensus.journal import ReplicaJournal
-from gostore.consensus.pieces import FRAGMENT_SIZE_BYTES_MAX, fragments, pieces_of
-from gostore.consensus.ready import Restored
+from gostore.consensus.pieces import FRAGMENT_SIZE_BYTES_MAX, fragments, join_fragments
+from gostore.consensus.ready import RestoredState
 from gostore.core.errors import Corrupt, NotSupported, Unavailable
 from gostore.storage.wal import Record
 
@@ -92,7 +92,7 @@ class Model:
 def fields(journal: ReplicaJournal) -> Any:
     restored = journal.restored()
     entries = list(journal.standing())
-    assert restored == Restored.of(restored.hard_state, restored.start, restored.configuration, entries)
+    assert restored == RestoredState.of(restored.hard_state, restored.start, restored.configuration, entries)
     return (
         restored.hard_state, restored.start, restored.configuration, entries, journal.take_state(), journal.tomb
     )  # fmt: skip
@@ -389,7 +389,7 @@ def test_pieces_in_fragments(sizes: list[int]) -> None:
     found = list(fragments(pieces))
     assert all(0 < len(fragment) <= FRAGMENT_SIZE_BYTES_MAX for fragment in found)
     assert all(len(fragment) == FRAGMENT_SIZE_BYTES_MAX for fragment in found[:-1])
-    assert pieces_of(found) == pieces
+    assert join_fragments(found) == pieces
     if found:
         with pytest.raises(Corrupt, match="ends within"):
-            pieces_of([*found[:-1], found[-1][:-1]])
+            join_fragments([*found[:-1], found[-1][:-1]])

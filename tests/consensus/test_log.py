@@ -10,7 +10,17 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
-from gostore.consensus import COMMAND, CONFIGURATION, NOOP, ORIGIN, PROFILES, Configuration, LogEntry, Point, Restored
+from gostore.consensus import (
+    COMMAND,
+    CONFIGURATION,
+    NOOP,
+    ORIGIN,
+    PROFILES,
+    Configuration,
+    LogEntry,
+    Point,
+    RestoredState,
+)
 from gostore.consensus.log import RaftLog
 from gostore.consensus.ready import HardState, Snapshot
 
@@ -30,7 +40,7 @@ class Machine(RuleBasedStateMachine):
         self.number = 0
         self.syncs: deque[tuple[int, int]] = deque()
         self.durable = 0
-        self.log = RaftLog(Restored(configuration=FIRST), self, TUNABLES)
+        self.log = RaftLog(RestoredState(configuration=FIRST), self, TUNABLES)
 
     # the storage
 
@@ -129,7 +139,7 @@ class Machine(RuleBasedStateMachine):
     def restart(self) -> None:
         """All was synced, and the log is made again of it."""
         self.ready()
-        restored = Restored.of(HardState(), self.start, self.base, self.all)
+        restored = RestoredState.of(HardState(), self.start, self.base, self.all)
         committed = self.log.committed
         self.durable, self.number = self.last.index, 0
         self.log = RaftLog(restored, self, TUNABLES)
@@ -198,7 +208,7 @@ class Shelf:
 def test_only_so_much_is_kept_in_memory() -> None:
     kept = [LogEntry(1, index, COMMAND, bytes(5)) for index in range(1, 101)]
     shelf = Shelf(kept)
-    log = RaftLog(Restored(configuration=FIRST), shelf, TUNABLES)
+    log = RaftLog(RestoredState(configuration=FIRST), shelf, TUNABLES)
     for entry in kept:
         log.append([entry])
         log.hand_out(entry.index)
@@ -217,7 +227,7 @@ def test_only_so_much_is_kept_in_memory() -> None:
 def test_what_is_not_applied_or_not_synced_stays_in_memory() -> None:
     new = [LogEntry(1, index, COMMAND, bytes(5)) for index in range(1, 51)]
     shelf = Shelf([])
-    log = RaftLog(Restored(configuration=FIRST), shelf, TUNABLES)
+    log = RaftLog(RestoredState(configuration=FIRST), shelf, TUNABLES)
     log.append(new)
     log.hand_out(1)
     log.commit(50)

@@ -21,7 +21,7 @@ from gostore.consensus.messages import (
     Message,
     ReadReply,
     ReadRequest,
-    Stale,
+    StaleTermReply,
     TimeoutNow,
     Vote,
     VoteReply,
@@ -69,7 +69,7 @@ messages = st.one_of(
     st.builds(TimeoutNow, term),
     st.builds(ReadRequest, term, number),
     st.builds(ReadReply, term, number, st.none() | number),
-    st.builds(Stale, term),
+    st.builds(StaleTermReply, term),
 )
 
 

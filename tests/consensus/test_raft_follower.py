@@ -18,7 +18,7 @@ from gostore.consensus.messages import (
     Chunk,
     Heartbeat,
     HeartbeatReply,
-    Stale,
+    StaleTermReply,
     TimeoutNow,
     Vote,
 )
@@ -81,7 +81,7 @@ def test_a_leader_of_an_old_term_learns_it() -> None:
         Chunk(3, 1, Point(5, 2), THREE, 0, b"", True),
     )
     for message in old:
-        assert bench.answer("n2", message) == Stale(4)
+        assert bench.answer("n2", message) == StaleTermReply(4)
     assert bench.receive("n2", TimeoutNow(3)) == []
     assert bench.raft.log.last == Point(1, 1)
     assert bench.raft.role == FOLLOWER

@@ -21,7 +21,7 @@ from gostore.consensus.messages import (
     ChunkReply,
     Heartbeat,
     HeartbeatReply,
-    Stale,
+    StaleTermReply,
     TimeoutNow,
     Vote,
     VoteReply,
@@ -111,12 +111,12 @@ def test_one_that_was_dismissed_and_has_forgotten_its_log_deposes_nobody() -> No
     bench.raft.change(["n1", "n2"], [], NOW)
     bench.take()
     bench.receive("n2", AppendReply(1, 2))
-    assert bench.receive("n3", Stale(2)) == []
+    assert bench.receive("n3", StaleTermReply(2)) == []
     assert (bench.raft.role, bench.raft.term) == (LEADER, 1)
     assert "n3" not in bench.raft.statistics()["followers"]
-    bench.receive("n3", Stale(2))
+    bench.receive("n3", StaleTermReply(2))
     assert bench.raft.role == LEADER
-    bench.receive("n2", Stale(2))
+    bench.receive("n2", StaleTermReply(2))
     assert bench.raft.term == 2
     assert bench.raft.role != LEADER
 

@@ -14,7 +14,7 @@ from gostore.consensus import (
     Point,
     Raft,
     ReadState,
-    Restored,
+    RestoredState,
 )
 from gostore.consensus.messages import (
     Append,
@@ -23,7 +23,7 @@ from gostore.consensus.messages import (
     HeartbeatReply,
     ReadReply,
     ReadRequest,
-    Stale,
+    StaleTermReply,
     Vote,
     VoteReply,
 )
@@ -201,7 +201,7 @@ def test_no_two_lives_ask_with_the_same_number() -> None:
     """The answer to a question of the life before would be too old."""
     numbers = []
     for seed in range(20):
-        raft = Raft("n1", Restored(configuration=THREE), Bench(), TUNABLES, random.Random(seed), NOW)
+        raft = Raft("n1", RestoredState(configuration=THREE), Bench(), TUNABLES, random.Random(seed), NOW)
         raft.receive("n2", Append(1, ORIGIN, (), 0), NOW)
         raft.read(1, NOW)
         ready = raft.ready(NOW)
@@ -216,7 +216,7 @@ def test_a_leader_that_is_deposed_fails_the_reads_of_all() -> None:
     bench.settle()
     bench.raft.read(1, NOW)
     bench.receive("n2", ReadRequest(1, 7))
-    sent = bench.receive("n3", Stale(2))
+    sent = bench.receive("n3", StaleTermReply(2))
     assert sent[0] == ("n2", ReadReply(1, 7, None))
     assert bench.reads == [ReadState(1, None)]
 
@@ -225,7 +225,7 @@ def test_a_leader_of_a_term_that_is_over_stands_again_at_once() -> None:
     bench = Bench()
     bench.lead()
     bench.settle()
-    sent = bench.receive("n3", Stale(4))
+    sent = bench.receive("n3", StaleTermReply(4))
     assert kinds(sent, Vote) == [(to, Vote(5, Point(1, 1), pre=True)) for to in ("n2", "n3")]
     assert (bench.raft.role, bench.raft.term) == (PRECANDIDATE, 4)
     # Its followers have just heard of it, and grant it all the same; nobody else.

@@ -17,7 +17,7 @@ from gostore.consensus import (
     HardState,
     Point,
     Raft,
-    Restored,
+    RestoredState,
 )
 from gostore.consensus.messages import (
     Append,
@@ -157,7 +157,7 @@ def test_who_asks_for_a_term_that_has_begun_asks_for_the_next_one_at_once() -> N
 def test_an_election_timeout_is_drawn_between_one_and_two() -> None:
     deadlines = []
     for seed in range(50):
-        raft = Raft("n1", Restored(configuration=THREE), Bench(), TUNABLES, random.Random(seed), NOW)
+        raft = Raft("n1", RestoredState(configuration=THREE), Bench(), TUNABLES, random.Random(seed), NOW)
         deadlines.append(raft.deadline_s - NOW)
     assert 1.0 <= min(deadlines) < 1.2
     assert 1.8 < max(deadlines) < 2.0

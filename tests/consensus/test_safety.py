@@ -37,7 +37,7 @@ INTERESTING = {
     "proposals to the deposed": 8,
     "AppendReject": 500,
     "TimeoutNow": 20,
-    "Stale": 50,
+    "StaleTermReply": 50,
     "quiet heartbeats": 80,
     "quiet at the end": SEEDS,
 }

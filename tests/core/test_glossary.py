@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from gostore.cli import main
-from gostore.core.errors import Explained, GoStoreError, Timeout, Unavailable, error_from_wire
+from gostore.core.errors import ErrorWithGlossary, GoStoreError, Timeout, Unavailable, error_from_wire
 from gostore.core.glossary import GLOSSARY, HARD, MEANINGS, find, pointer
 from gostore.viz.assets import HOME
 
@@ -102,7 +102,7 @@ def test_an_error_that_nobody_reads_is_not_searched(monkeypatch: pytest.MonkeyPa
 
 
 def test_errors_that_follow_from_each_other_in_a_circle_end() -> None:
-    one, other = Explained("a shard"), Explained("a ring")
+    one, other = ErrorWithGlossary("a shard"), ErrorWithGlossary("a ring")
     one.__cause__, other.__cause__ = other, one
     assert one.__notes__ == ["Words: shard (gostore glossary shard)"]
 

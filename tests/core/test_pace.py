@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.consensus import PROFILES, Paced
+from gostore.consensus import PROFILES, AdaptiveTunables
 from gostore.core.pace import BACKLOG_S, DELAY_S_MAX, DISK, HALF_LIFE_S, OVERLOADED_S, Pace
 from gostore.services.cls import swim
 
@@ -21,10 +21,10 @@ def test_an_idle_machine_keeps_the_times_of_its_profile() -> None:
     pace = busy(0.001)
     pace.answered(0.002, 3.0, DISK)
     for name, base in PROFILES.items():
-        paced = Paced(base, pace)
+        paced = AdaptiveTunables(base, pace)
         assert (paced.election_timeout_s, paced.retry_s) == (base.election_timeout_s, base.retry_s)
         assert (paced.heartbeat_s, paced.quiet_after_s) == (base.heartbeat_s, base.quiet_after_s)
-        own, detector = swim.PROFILES[name], swim.Paced(swim.PROFILES[name], pace)
+        own, detector = swim.PROFILES[name], swim.AdaptiveSwimTunables(swim.PROFILES[name], pace)
         assert (detector.period_s, detector.direct_timeout_s) == (own.period_s, own.direct_timeout_s)
         assert [detector.patience_s(members, 1) for members in (2, 5, 100)] == [
             own.patience_s(members, 1) for members in (2, 5, 100)
@@ -37,10 +37,10 @@ def test_one_hiccup_changes_little_and_a_slow_machine_much() -> None:
     fast = PROFILES["fast"]
     once = Pace()
     once.late(0.0, 0.1)
-    assert Paced(fast, once).election_timeout_s == fast.election_timeout_s
+    assert AdaptiveTunables(fast, once).election_timeout_s == fast.election_timeout_s
     slow = busy(0.4)
-    assert Paced(fast, slow).election_timeout_s > 4 * 0.4
-    assert swim.Paced(swim.PROFILES["fast"], slow).direct_timeout_s > 0.6
+    assert AdaptiveTunables(fast, slow).election_timeout_s > 4 * 0.4
+    assert swim.AdaptiveSwimTunables(swim.PROFILES["fast"], slow).direct_timeout_s > 0.6
     assert slow.overloaded
     assert "overloaded" in slow.explain()
     assert slow.described()["overloaded"]

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest
-from gostore.core.keyvalue import Page, Versioned
+from gostore.core.keyvalue import Page, VersionedValue
 from gostore.core.transaction import Transaction
 
 
@@ -23,8 +23,8 @@ def nested(depth: int) -> Any:
 class Nothing:
     """A store in which nothing is."""
 
-    async def get(self, container: str, key: str, **_: Any) -> Versioned:
-        return Versioned(None, 0, False, 0, 1)
+    async def get(self, container: str, key: str, **_: Any) -> VersionedValue:
+        return VersionedValue(None, 0, False, 0, 1)
 
     async def scan(self, container: str, prefix: str, **_: Any) -> Page:
         return Page((), None, (), {0: 1})

@@ -12,8 +12,8 @@ from gostore.experiments.judge import (
     _counters,
     _run_again,
     committed_twice,
+    find_false_offline_declarations,
     published_defects,
-    wrongly_declared,
 )
 from gostore.experiments.workload import Attempt, Workload
 from gostore.faults import Step
@@ -32,18 +32,22 @@ def offline(time_s: float) -> Event:
 
 
 def test_a_member_that_lives_is_not_declared_offline() -> None:
-    (wrong,) = wrongly_declared([offline(50.0), offline(51.0)], [])
+    (wrong,) = find_false_offline_declarations([offline(50.0), offline(51.0)], [])
     assert "n3 was declared offline at 50.000 s" in wrong
-    assert wrongly_declared([offline(50.0)], [Step(1.0, 2.0, "pause", {"node": "n2"})]) == [], "it may be right then"
-    assert wrongly_declared([offline(50.0)], [Step(1.0, 2.0, "kill", {"node": "n2"})]), "that was another one"
+    assert find_false_offline_declarations([offline(50.0)], [Step(1.0, 2.0, "pause", {"node": "n2"})]) == [], (
+        "it may be right then"
+    )
+    assert find_false_offline_declarations([offline(50.0)], [Step(1.0, 2.0, "kill", {"node": "n2"})]), (
+        "that was another one"
+    )
 
 
 def test_a_member_that_ended_is_rightly_declared_offline() -> None:
     killed = event("testbed", 48.0, "fault", fault="kill", arguments={"node": "n3"})
-    assert wrongly_declared([killed, offline(50.0)], []) == []
-    assert wrongly_declared([killed, offline(48.1 + DECLARED_S)], []), "long after"
+    assert find_false_offline_declarations([killed, offline(50.0)], []) == []
+    assert find_false_offline_declarations([killed, offline(48.1 + DECLARED_S)], []), "long after"
     for kind, data in (("node_stopping", {"reason": "disk"}), ("node_started", {"incarnation": 2})):
-        assert wrongly_declared([event("n3", 48.0, kind, **data), offline(50.0)], []) == []
+        assert find_false_offline_declarations([event("n3", 48.0, kind, **data), offline(50.0)], []) == []
 
 
 def test_an_addition_that_was_acknowledged_counts_once() -> None:

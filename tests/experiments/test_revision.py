@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 from gostore.experiments import revision
-from gostore.experiments.revision import NOT_SIMULATED, meaning
+from gostore.experiments.revision import NOT_SIMULATED, bytecode_parts
 
 SOURCE = '''
 """A module."""
@@ -19,7 +19,7 @@ def half(number):
 
 
 def same(changed):
-    return [*meaning(changed)] == [*meaning(SOURCE)]
+    return [*bytecode_parts(changed)] == [*bytecode_parts(SOURCE)]
 
 
 def test_words_for_readers_change_nothing():
@@ -42,7 +42,7 @@ def names(code, seed):
 
 
 def test_all_processes_give_the_same_name():
-    code = "from gostore.experiments.revision import code; print(code())"
+    code = "from gostore.experiments.revision import code_hash; print(code_hash())"
     assert names(code, "1") == names(code, "2")
 
 

@@ -27,10 +27,10 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
     def pretend(seed: int, plan: SoakPlan) -> dict[str, Any]:
         ran.append(seed)
-        return line(module.commit(), seed, plan, code=module.code())
+        return line(module.commit(), seed, plan, code=module.code_hash())
 
     monkeypatch.setattr(module, "commit", lambda: "c1")
-    monkeypatch.setattr(module, "code", lambda: "t1")
+    monkeypatch.setattr(module, "code_hash", lambda: "t1")
     monkeypatch.setattr(module, "run_one", pretend)
     return ran
 
@@ -63,7 +63,7 @@ def test_a_line_counts_for_its_commit(counted: list[int], tmp_path: Path, monkey
     soak(range(2), SHORT, file=file)
     assert counted == [0, 1]
     monkeypatch.setattr(module, "commit", lambda: "c2")
-    monkeypatch.setattr(module, "code", lambda: "t2")
+    monkeypatch.setattr(module, "code_hash", lambda: "t2")
     soak(range(2), SHORT, file=file)
     assert counted == [0, 1, 0, 1]
     assert [(tally.commit, tally.seeds) for tally in tallies(read_tally(file))] == [("c1", 2), ("c2", 2)]

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 import gostore as gs
-from gostore.explore.chance import chance_changes_nothing
-from gostore.explore.growing import GrowingSearch
+from gostore.explore.chance import is_random_independent
+from gostore.explore.growing import DuplicatingSearch
 from gostore.explore.setup import setup
 from gostore.explore.world import Budget
 from gostore.protocol import prepare
@@ -54,14 +54,14 @@ def test_which_random_numbers_make_a_difference(old, new, same, same_inside):
     found = setup(
         replace(source, source=text.replace(old, new)), 3, ask=None, check=None, others=None, channels="lossy"
     )
-    search = GrowingSearch(found.rules("growing", Budget(1)))
+    search = DuplicatingSearch(found.rules("growing", Budget(1)))
     search.advance(5_000)
     assert search.complete
     for kind in ("lowest", "highest"):
         for looks_inside, expected in ((False, same), (True, same_inside)):
             others = found.rules("growing", Budget(1), kind).nodes
             if kind == "lowest" or expected:  # the highest may happen to do the same as any
-                assert chance_changes_nothing(search.rules.nodes, others, looks_inside=looks_inside) == expected
+                assert is_random_independent(search.rules.nodes, others, looks_inside=looks_inside) == expected
 
 
 def test_a_rare_number_is_still_found():

@@ -8,7 +8,7 @@ import pytest
 
 from gostore.lab.labs import find_lab
 from gostore.lab.proof import mistakes_of, solutions_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 from tests.explore.searches import OTHER_SOLUTIONS, SEARCHES, NoLeader, searched
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -170,7 +170,7 @@ REASONS = {
 
 def found(lab, source, searches):
     """What the searches find in a class."""
-    protocol = needed(source, lab.class_name)
+    protocol = extract_class_source(source, lab.class_name)
     for search in searches:
         result = searched(protocol, search)
         if result.found:

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
-from gostore.explore.growing import GrowingSearch
-from gostore.explore.plain import PlainSearch
+from gostore.explore.growing import DuplicatingSearch
+from gostore.explore.plain import ReferenceSearch
 from gostore.explore.setup import setup
 from gostore.explore.world import Budget
 from gostore.protocol.driver import Driver, attributes_of
@@ -112,7 +112,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
             found = setup(
                 protocol, nodes, ask=ask, check=None, others=None, channels=channels, start=cluster if begun else None
             )
-            kind, network = (PlainSearch, "fifo") if channels == "fifo" else (GrowingSearch, "growing")
+            kind, network = (ReferenceSearch, "fifo") if channels == "fifo" else (DuplicatingSearch, "growing")
             search = kind(found.rules(network, budget))
             search.advance(WORLDS_MAX)
             if not search.complete:
@@ -131,7 +131,7 @@ def test_a_simulated_lock_shows_no_state_that_is_impossible():
     turn = reference("07_turns", "Turn")
     visits = {f"n{n}": ["enter", "leave"] for n in (1, 2, 3)}
     rules = setup(turn, 3, ask=visits, check=None, others=None, channels="lossy").rules("growing", Budget())
-    search = GrowingSearch(rules)
+    search = DuplicatingSearch(rules)
     search.advance(1_000_000)
     assert search.complete
     possible = states(rules, reached(search))
@@ -166,7 +166,7 @@ def test_a_simulated_election_shows_no_state_that_is_impossible():
         ("    def on_timer(self, name):\n", "    def on_timer(self, name):\n        self.fired += 1\n"),
     )
     rules = setup(leader, 3, ask=None, check=None, others=None, channels="lossy").rules("growing", Budget(3))
-    search = GrowingSearch(rules)
+    search = DuplicatingSearch(rules)
     search.advance(1_000_000)
     assert search.complete
     possible, seen = states(rules, reached(search)), set()

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from gostore.explore.exact import ExactSearch
-from gostore.explore.growing import GrowingSearch
-from gostore.explore.plain import PlainSearch
-from gostore.explore.repeats import repeats_change_nothing
+from gostore.explore.exact import ExactlyOnceSearch
+from gostore.explore.growing import DuplicatingSearch
+from gostore.explore.plain import ReferenceSearch
+from gostore.explore.repeats import is_duplicate_independent
 from gostore.explore.search import COVERS_MAX, Search
 from gostore.explore.setup import setup
 from gostore.explore.world import Budget
@@ -19,7 +19,7 @@ from tests.support import seeds
 from tests.support.references import reference
 
 
-@pytest.mark.parametrize("kind", seeds.a_third_of([GrowingSearch, Search, ExactSearch]))
+@pytest.mark.parametrize("kind", seeds.a_third_of([DuplicatingSearch, Search, ExactlyOnceSearch]))
 @example([21, 0, 0, 0], Budget(1, 1), False, 2, COVERS_MAX)  # the power fails while a timer's callback saves
 @given(
     table=TABLES,
@@ -31,8 +31,8 @@ from tests.support.references import reference
 def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compared):
     ask = {"n1": ["go", "go"]} if asked else None
     found = setup(drawn(table), nodes, ask=ask, check=None, others=None, channels="lossy")
-    rules = found.rules("growing" if kind is GrowingSearch else "once", budget)
-    plain, fast = PlainSearch(rules), kind(rules)
+    rules = found.rules("growing" if kind is DuplicatingSearch else "once", budget)
+    plain, fast = ReferenceSearch(rules), kind(rules)
     plain.advance(1_500)
     if not plain.complete:
         return
@@ -41,7 +41,7 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
         patch.setattr("gostore.explore.growing.COVERS_MAX", compared)
         fast.advance(100_000)
     assert fast.complete
-    if kind is ExactSearch:  # in which no message arrives that changes nothing
+    if kind is ExactlyOnceSearch:  # in which no message arrives that changes nothing
         assert reached(fast) == reached(plain)
     else:
         assert all(covers(fast, world) for world in plain._from)
@@ -56,11 +56,11 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
 )
 def test_where_repeats_change_nothing_a_search_without_them_finds_the_same(table, budget, nodes):
     found = setup(drawn(table), nodes, ask={"n1": ["go", "go"]}, check=None, others=None, channels="lossy")
-    once = ExactSearch(found.rules("once", budget))
+    once = ExactlyOnceSearch(found.rules("once", budget))
     once.advance(300)
-    if not once.complete or not repeats_change_nothing(once.rules):
+    if not once.complete or not is_duplicate_independent(once.rules):
         return
-    growing = PlainSearch(once.rules.again("growing", budget))
+    growing = ReferenceSearch(once.rules.again("growing", budget))
     growing.advance(5_000)
     assert growing.complete
     assert reached(growing) == reached(once)
@@ -73,9 +73,9 @@ def test_a_right_lock_ignores_repeats():
         (turn, True),
         (reference("07_turns", "Turn", ("not in self.waiting", "is not None")), False),
     ]:
-        once = ExactSearch(
+        once = ExactlyOnceSearch(
             setup(protocol, 3, ask=ask, check="lock", others=None, channels="lossy").rules("once", Budget())
         )
         once.advance(100_000)
         assert once.complete
-        assert repeats_change_nothing(once.rules) == ignores
+        assert is_duplicate_independent(once.rules) == ignores

@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from gostore.explore.course import Course
+from gostore.explore.course import FailureTrace
 from gostore.explore.deeds import is_power_cut
 from gostore.explore.turning import NETWORKS_OF
 from gostore.explore.world import Budget
 from gostore.lab.labs import find_lab
 from gostore.lab.proof import mistakes_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 from tests.explore.searches import SEARCHES, searched
 from tests.explore.test_mistakes import REASONS
 
@@ -28,7 +28,7 @@ def failures(number: str, text: str, most: int) -> Any:
     lab = find_lab(None, number)
     wrong = [mistake for mistake in mistakes_of(lab) if mistake.name not in REASONS[number]]
     for mistake in wrong[:: max(len(wrong) // most, 1)]:
-        source = needed(mistake.applied_to(text), lab.class_name)
+        source = extract_class_source(mistake.applied_to(text), lab.class_name)
         for search in SEARCHES[number]:
             result = searched(source, search)
             if result.found:
@@ -46,7 +46,7 @@ def changed_lines(right: str, wrong: str) -> set[int]:
     return found
 
 
-def lines_run(course: Course, place: int) -> set[int]:
+def lines_run(course: FailureTrace, place: int) -> set[int]:
     """Lines of the class that a step goes through."""
     nodes, step, world = course.rules.nodes, course.steps[place], course.worlds[place]
     filename, found = nodes.source_of(step.node).filename, set()
@@ -72,7 +72,7 @@ def shows(result: Any, point: Any, changed: set[int]) -> bool:
     token, found = result._token, result._setup
 
     def look() -> bool:
-        course = Course.of(found.rules(NETWORKS_OF[token.channels], Budget(), token.answers), token.steps)
+        course = FailureTrace.of(found.rules(NETWORKS_OF[token.channels], Budget(), token.answers), token.steps)
         places = [step - 1]
         if point.undone:
             places.append(point.undone - 1)
@@ -92,7 +92,7 @@ def check(numbers: list[str], most: int) -> list[tuple[str, bool]]:
     for number in numbers:
         lab = find_lab(None, number)
         text = Path(lab.reference).read_text(encoding="utf-8")
-        right = needed(text, lab.class_name).source
+        right = extract_class_source(text, lab.class_name).source
         for mistake, wrong, result in failures(number, text, most):
             point = result.turning_point()
             assert 0 <= point.step <= len(result.steps), mistake.name

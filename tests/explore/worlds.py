@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from gostore.explore.exact import ExactSearch
-from gostore.explore.plain import PlainSearch
+from gostore.explore.exact import ExactlyOnceSearch
+from gostore.explore.plain import ReferenceSearch
 from gostore.explore.search import NODE_BITS
 
 
 def reached(search):
     """The states that the nodes can have at the same time."""
-    if isinstance(search, PlainSearch):
+    if isinstance(search, ReferenceSearch):
         return {world.nodes for world in search._from}
-    keys = search._known if isinstance(search, ExactSearch) else search._seen
+    keys = search._known if isinstance(search, ExactlyOnceSearch) else search._seen
     shifts = [place * NODE_BITS for place in range(search.rules.count)]
     return {tuple(key >> shift & (1 << NODE_BITS) - 1 for shift in shifts) for key in keys}
 

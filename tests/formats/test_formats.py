@@ -115,7 +115,7 @@ def test_the_history_of_the_cluster(tmp_path: Path) -> None:
         view = masters.apply(view, event)
 
     def look(wal: Wal) -> None:
-        assert history.History(wal).load(RingCache()) == view
+        assert history.MembershipLog(wal).load(RingCache()) == view
         found = [machine.unpack(entry.payload) for entry in ReplicaJournal(wal, MASTERS).standing()]
         assert found == events
 
@@ -218,7 +218,7 @@ def test_a_later_log_of_a_group_is_refused(tmp_path: Path) -> None:
         )
         wal.append(history.GROUP, 0, wal.last_index(history.GROUP) + 1, b"", 3)
         refused(
-            lambda: history.History(wal).load(RingCache()),
+            lambda: history.MembershipLog(wal).load(RingCache()),
             "record 4 of the membership log is of kind 3, which this release does not know: run the release that wrote",
         )
 
@@ -230,7 +230,7 @@ def test_a_later_state_is_refused() -> None:
     later = {**masters.apply(view, events[0]).to_wire(), "version": 2}
     words = "a view of the cluster has format version 2; this release reads version 1: run the release that wrote it"
     refused(lambda: View.from_wire(later), words)
-    member = machine.Machine(view, lambda event, view: None)
+    member = machine.MembershipMachine(view, lambda event, view: None)
     refused(lambda: member.restore([msgpack.packb(later)]), words)
     wire = [*events[0].to_wire(), "more"]
     refused(lambda: machine.unpack(msgpack.packb(wire)), "has 9 fields; this release reads 8: run the release that")

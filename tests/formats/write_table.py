@@ -72,7 +72,8 @@ def locate(old_module, name, home, present, released, names):
     if {name, f"+{name}"} & present.get(home, set()):
         return f"{home}:{name}"
     if f"+{name}" in released[old_module]:  # The definition may have been renamed.
-        candidates = {new for old, new in names.items() if old.endswith(f":{name}") and old.startswith(old_module)}
+        renamed = {new for old, new in names.items() if old.endswith(f":{name}")}
+        candidates = {new for new in renamed if f"+{new.partition(':')[2]}" in present.get(home, ())}
         if len(candidates) == 1:
             return candidates.pop()
     candidates = [module for module, known in present.items() if name in known]

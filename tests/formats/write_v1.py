@@ -32,7 +32,7 @@ from gostore.consensus.ready import HardState
 from gostore.core.address import Address
 from gostore.env import Env, real_env
 from gostore.recovery import fence
-from gostore.services.cls.history import History
+from gostore.services.cls.history import MembershipLog
 from gostore.services.cls.machine import pack as pack_event
 from gostore.services.cls.masters import NodeEvent, apply
 from gostore.services.db.machine import ShardMachine, pack_command
@@ -156,7 +156,7 @@ async def write_log(env: Env) -> None:
     view, events = view_and_events()
     masters = ReplicaJournal(wal, MASTERS)
     masters.found(Configuration(("n1",)))
-    history = History(wal)
+    history = MembershipLog(wal)
     for index, event in enumerate(events, 1):
         masters.append(LogEntry(event.term, index, COMMAND, pack_event(event)))
         view = apply(view, event)

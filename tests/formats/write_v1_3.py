@@ -15,7 +15,7 @@ from typing import Any
 
 import gostore as gs
 from gostore.recordings import notes
-from gostore.recordings.noted import Noted
+from gostore.recordings.noted import RecordingProtocol
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.testbed.recorded import recording_of
 
@@ -67,15 +67,17 @@ async def write_run() -> None:
 def write_last_part(folder: Path) -> None:
     notes.FILE_BYTES, notes.NODE_BYTES_MAX = 8_000, 8_000
 
-    def noted(cluster: Any, place: Any, life: int) -> Noted:
-        of_node = notes.Notes(folder / notes.FOLDER / place.name, life)
-        return Noted(place.program, of_node, lambda: cluster.sim.scheduler.now)
+    def noted(cluster: Any, place: Any, life: int) -> RecordingProtocol:
+        of_node = notes.FileInputLog(folder / notes.FOLDER / place.name, life)
+        return RecordingProtocol(place.program, of_node, lambda: cluster.sim.scheduler.now)
 
     SimProtocolCluster.noted = noted
     with gs.simulate(3, protocol=Bell, seed=1) as cluster:
         cluster.ask_sync("n1", "until", 500)
         sources = {name: program.source for name, program in cluster.programs().items()}
-        found = recording_of(cluster, notes.notes_in(folder), cluster.sim.now, sources, cluster.attributes_sync())
+        found = recording_of(
+            cluster, notes.read_input_logs(folder), cluster.sim.now, sources, cluster.attributes_sync()
+        )
         found.save(V1_3 / "last_part.gsrec")
 
 

@@ -18,14 +18,14 @@ from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.students import seed_of
 from gostore.lab.subject import subject_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 MISTAKES = 10
 
 
 def points_of(lab: Lab, source: object, secrets: range) -> Counter[int]:
     """How often a submission gets how many points with the secrets of these numbers."""
-    subject = subject_of(needed(source, lab.class_name), protocol=lab.kind == "protocol", trusted=True)
+    subject = subject_of(extract_class_source(source, lab.class_name), protocol=lab.kind == "protocol", trusted=True)
     with quiet():
         try:
             subject.student()

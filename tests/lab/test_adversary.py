@@ -7,7 +7,7 @@ from typing import Any
 from gostore.lab.adversary import CLOCKS_S, Adversary, Allowed
 from gostore.lab.checks import Draws
 from gostore.lab.subject import ProtocolSubject
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 BEATS = """
 class Beats:
@@ -31,7 +31,7 @@ ALL = Allowed(loss=[0.1], twice=[0.2], slow_s=[0.01], late_s=[3.0], off=2, cut_o
 
 
 def test_a_seed_determines_the_trouble_and_nothing_is_left_of_it() -> None:
-    subject = ProtocolSubject(needed(BEATS, "Beats"))
+    subject = ProtocolSubject(extract_class_source(BEATS, "Beats"))
     subject.hashed = True
 
     def run(number: int) -> tuple[str, list[str], dict[str, float]]:

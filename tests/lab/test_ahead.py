@@ -90,13 +90,13 @@ def test_what_has_passed_elsewhere_counts_with_its_figure(twice: Lab, monkeypatc
     alone = grade(twice, RIGHT)
     (twice.folder / "checks.py").write_text("raise SystemExit('the file has changed since it was read')")
     results = []
-    run = ahead.Ahead.run
+    run = ahead.ParallelChecks.run
 
     def watched(self, check, subject, seed):
         results.append((seed, run(self, check, subject, seed), (twice.folder / "log").read_text()))
         return results[-1][1]
 
-    monkeypatch.setattr(ahead.Ahead, "run", watched)
+    monkeypatch.setattr(ahead.ParallelChecks, "run", watched)
     found, _ = shared(twice, RIGHT)
     seed, result, log = results[-1]
     assert (seed, result) == (3, (None, 6.0))
@@ -119,13 +119,13 @@ def test_the_remark_on_sets_comes_from_a_scenario_that_ran_elsewhere(twice: Lab)
 
 
 def test_processor_time_elsewhere_counts(twice: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    passed_at = ahead.Ahead._known
+    passed_at = ahead.ParallelChecks._known
 
     def slowly(self, check, seed):
         passed = passed_at(self, check, 3) if check.name == "doubles" else None
         return passed and passed._replace(spent_s=remote.SUBMISSION_S_MAX)
 
-    monkeypatch.setattr(ahead.Ahead, "_known", slowly)
+    monkeypatch.setattr(ahead.ParallelChecks, "_known", slowly)
     assert "all checks together took more than" in shared(twice, RIGHT)[0].checks[1].message
 
 

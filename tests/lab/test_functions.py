@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from gostore.lab.remote import Student
+from gostore.lab.remote import SandboxProcess
 from gostore.lab.replies import StudentError
 from gostore.lab.subject import ClassSubject
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 SOURCE = """
 class Asker:
@@ -24,7 +24,7 @@ class Asker:
 
 @pytest.fixture
 def asker() -> Iterator[ClassSubject]:
-    subject = ClassSubject(needed(SOURCE, "Asker"))
+    subject = ClassSubject(extract_class_source(SOURCE, "Asker"))
     yield subject
     subject.close()
 
@@ -60,7 +60,7 @@ class Draws:
 
 def test_a_class_that_draws_numbers_draws_the_same_in_each_check_and_others_elsewhere() -> None:
     def drawn() -> tuple[list[float], list[float]]:
-        subject = ClassSubject(needed(DRAWS, "Draws"))
+        subject = ClassSubject(extract_class_source(DRAWS, "Draws"))
         try:
             return subject().some(), subject.elsewhere().some()
         finally:
@@ -73,7 +73,9 @@ def test_a_class_that_draws_numbers_draws_the_same_in_each_check_and_others_else
 
 def test_very_many_calls_are_asked_for_in_portions(asker: ClassSubject, monkeypatch: pytest.MonkeyPatch) -> None:
     asked = []
-    ask = Student.ask
-    monkeypatch.setattr(Student, "ask", lambda self, *question: asked.append(question[0]) or ask(self, *question))
+    ask = SandboxProcess.ask
+    monkeypatch.setattr(
+        SandboxProcess, "ask", lambda self, *question: asked.append(question[0]) or ask(self, *question)
+    )
     assert asker().hello.each(() for _ in range(250)) == ["hello"] * 250
     assert asked.count("call") == 3

@@ -129,7 +129,7 @@ def test_a_forged_answer_is_no_verdict(small: Lab) -> None:
 def test_the_process_has_a_clean_environment(small: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GOSTORE_SECRET", "the-secret-of-the-grader")
     seen = GOOD.replace("tuple(self.names)", "[dict(__import__('os').environ)]")
-    code = remote.Student(__import__("gostore.lab.submissions", fromlist=["x"]).needed(seen, "Mine"))
+    code = remote.SandboxProcess(__import__("gostore.lab.submissions", fromlist=["x"]).needed(seen, "Mine"))
     with closing(code) as student:
         assert student.missing == [], "this system closes everything off"
         (found,) = student.new({}, 1).owners(b"")
@@ -267,7 +267,7 @@ def test_a_process_that_does_not_start_says_why(tmp_path: Path, monkeypatch: pyt
     python.chmod(0o755)
     monkeypatch.setattr("sys.executable", str(python))
     with pytest.raises(remote.StudentError, match="ended before it answered(.|\n)*no module named msgpack"):
-        remote.Student(PolicySource("Mine", GOOD))
+        remote.SandboxProcess(PolicySource("Mine", GOOD))
 
 
 def test_the_first_failure_is_told_before_the_other_checks_run() -> None:

@@ -16,7 +16,7 @@ from gostore.core.slots import PolicySource
 from gostore.lab import Lab, confine, grade, load_lab, remote
 from gostore.lab.proof import mistakes_of
 from gostore.lab.subject import ProtocolSubject
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 from gostore.system.package_root import PACKAGE_ROOT
 
 LABS = Path(__file__).parents[2] / "labs"
@@ -47,7 +47,7 @@ def test_it_reads_no_hidden_check_no_other_submission_and_no_result(five: Lab, t
         file.write_text("not for you")
     solutions = [LABS / "07_turns" / name for name in ("reference.py", "second.py", "wrong.py")]
     closed = [*others.values(), *five.folder.iterdir(), *solutions, tmp_path, five.folder, LABS, Path.home()]
-    with closing(remote.Student(needed(PRYING, "Five"))) as student:
+    with closing(remote.SandboxProcess(extract_class_source(PRYING, "Five"))) as student:
         assert student.missing == [], "this system closes everything off"
         it = student.new()
         assert dict(zip(map(str, closed), it.say.each(map(str, closed)), strict=True)) == dict.fromkeys(

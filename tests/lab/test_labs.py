@@ -16,7 +16,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.lab import Grade, Lab, find_labs, grade, load_lab, proof, prove, read_submission
-from gostore.lab.handout import skeleton, wrong_start
+from gostore.lab.handout import check_starter_notebook, skeleton
 from gostore.lab.labs import load_module
 from gostore.lab.proof import report
 
@@ -98,7 +98,7 @@ def test_there_are_enough_mistakes(lab: Lab) -> None:
 
 @pytest.mark.parametrize("lab", labs())
 def test_the_start_is_worth_nothing(lab: Lab) -> None:
-    assert wrong_start(lab) == []
+    assert check_starter_notebook(lab) == []
 
 
 def test_a_proof_tries_the_start(tmp_path: Path) -> None:
@@ -111,7 +111,7 @@ def test_a_proof_tries_the_start(tmp_path: Path) -> None:
     assert result.exit_code == 0, "the lab is sound"
     right = json.dumps((lab / "reference.py").read_text())[1:-1]
     notebook.write_text(begin.replace("class Bag:\\n    ...", right))
-    assert "its class passes what_was_added_is_there unchanged" in wrong_start(load_lab(tmp_path, "20"))[0]
+    assert "its class passes what_was_added_is_there unchanged" in check_starter_notebook(load_lab(tmp_path, "20"))[0]
 
 
 def test_many_seeds_do_not_share_the_processor_time_of_one_submission(monkeypatch: pytest.MonkeyPatch) -> None:

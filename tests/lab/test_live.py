@@ -11,7 +11,7 @@ from gostore.core.errors import RequestFailed, Unavailable
 from gostore.lab.checks import Wrong
 from gostore.lab.live import source_for_nodes
 from gostore.lab.subject import subject_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 pytestmark = pytest.mark.processes
 
@@ -44,7 +44,7 @@ class Keeper:
 
 
 def test_it_does_what_it_does_in_a_simulation() -> None:
-    with gs.launch(2, protocol=source_for_nodes(needed(KEEPER, "Keeper"))) as cluster:
+    with gs.launch(2, protocol=source_for_nodes(extract_class_source(KEEPER, "Keeper"))) as cluster:
         assert cluster.ask_sync("n1", "add", 5) == (5, 1)
         cluster.events.wait_for_sync("deliver", node="n2", since=0)
         assert [tuple(value) for value in cluster.delivered("n2")] == [("n1", 5)]
@@ -60,7 +60,7 @@ def test_it_does_what_it_does_in_a_simulation() -> None:
 
 @pytest.mark.slow
 def test_what_works_in_the_simulation_alone_is_said() -> None:
-    subject: Any = subject_of(needed(KEEPER, "Keeper"), protocol=True)
+    subject: Any = subject_of(extract_class_source(KEEPER, "Keeper"), protocol=True)
 
     async def script(cluster: Any) -> None:
         assert await cluster.ask("n1", "add", 5, timeout_s=60.0) == (5, 1)

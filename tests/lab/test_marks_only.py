@@ -12,7 +12,7 @@ from gostore.lab import grade, labs_folder, load_lab
 from gostore.lab.checks import Check
 from gostore.lab.notebook import OpenLab
 from gostore.lab.subject import ProtocolSubject
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 LAB = load_lab(labs_folder(), "07")
 SOURCE = LAB.reference.read_text(encoding="utf-8")
@@ -25,7 +25,7 @@ def entered(subject, rng=1):
 
 
 def test_notes_change_nothing_in_the_trace() -> None:
-    with closing(ProtocolSubject(needed(SOURCE, LAB.class_name), trusted=True)) as subject:
+    with closing(ProtocolSubject(extract_class_source(SOURCE, LAB.class_name), trusted=True)) as subject:
         subject.hashed = True
         plain = entered(subject)
         subject.shown = True
@@ -57,7 +57,10 @@ def test_the_grader_stays_with_the_class_only_while_a_world_steps() -> None:
     async def look():
         within.extend([os.sched_getaffinity(0), os.sched_getaffinity(subject.student().pid)])
 
-    with closing(ProtocolSubject(needed(SOURCE, LAB.class_name))) as subject, subject.simulate(3, 1) as cluster:
+    with (
+        closing(ProtocolSubject(extract_class_source(SOURCE, LAB.class_name))) as subject,
+        subject.simulate(3, 1) as cluster,
+    ):
         try:
             os.sched_setaffinity(subject.student().pid, before)
         except PermissionError:

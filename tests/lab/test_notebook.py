@@ -12,8 +12,8 @@ from IPython.core.events import EventManager, available_events
 from IPython.core.interactiveshell import InteractiveShell
 
 import gostore as gs
-from gostore.lab.following import Following
-from gostore.lab.graded import SAME, GradedHere, Table
+from gostore.lab.following import GradeWatcher
+from gostore.lab.graded import SAME, NotebookGrade, Table
 from gostore.viz.spacetime import SpaceTime
 from tests.support.modules import load
 
@@ -126,9 +126,9 @@ class Turn:
 
 
 def test_marks_return_with_a_class_that_could_not_travel(monkeypatch: pytest.MonkeyPatch) -> None:
-    marks = GradedHere("07_turns", (), show=lambda check: None, play=lambda check: None, call=lambda check: "")
+    marks = NotebookGrade("07_turns", (), show=lambda check: None, play=lambda check: None, call=lambda check: "")
     lab: Any = SimpleNamespace(lab=SimpleNamespace(name="none", seeds=1), grade=lambda cls, seeds: marks)
-    following = Following(lab, Turn)
+    following = GradeWatcher(lab, Turn)
     with monkeypatch.context() as patch:
         patch.setattr(Turn, "handle", threading.Lock())
         assert following._renew(Turn)

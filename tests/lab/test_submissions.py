@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest, NotFound
-from gostore.lab.submissions import Submission, needed, read_submission
+from gostore.lab.submissions import Submission, extract_class_source, read_submission
 
 CLASS = "class Mine:\n    def size(self):\n        return SIZE\n"
 
@@ -24,7 +24,7 @@ def notebook(*cells: str, **more: Any) -> str:
 
 def size_of(submission: Submission) -> Any:
     namespace: dict[str, Any] = {"__name__": "mine"}
-    exec(needed(submission, "Mine").source, namespace)
+    exec(extract_class_source(submission, "Mine").source, namespace)
     return namespace["Mine"]().size()
 
 
@@ -44,7 +44,7 @@ def test_only_the_definitions_of_a_notebook_are_graded(tmp_path: Path) -> None:
             "class Mine:\n    size = helper",
         ),
     )
-    source = needed(submission, "Mine").source
+    source = extract_class_source(submission, "Mine").source
     namespace: dict[str, Any] = {}
     exec(source, namespace)
     assert namespace["Mine"].size() == 3
@@ -103,26 +103,26 @@ def test_encodings_and_older_formats(tmp_path: Path) -> None:
 def test_the_class_is_known_in_other_letters(tmp_path: Path) -> None:
     assert size_of(read(tmp_path, "SIZE = 4\n" + CLASS.replace("class Mine", "class mine"), "x.py")) == 4
     with pytest.raises(BadRequest, match="defines no class Mine"):
-        needed(read(tmp_path, "class mine: ...\nclass MINE: ...", "x.py"), "Mine")
+        extract_class_source(read(tmp_path, "class mine: ...\nclass MINE: ...", "x.py"), "Mine")
     with pytest.raises(BadRequest, match="line 2: "):
-        needed(read(tmp_path, "class mine:\n    def it(: ...", "x.py"), "Mine")
+        extract_class_source(read(tmp_path, "class mine:\n    def it(: ...", "x.py"), "Mine")
 
 
 def test_what_the_grader_lacks_is_named(tmp_path: Path) -> None:
     """Another lab's class, and a module that stayed on the student's machine."""
     with pytest.raises(BadRequest, match=r"defines no class Mine, but Turn, Other$"):
-        needed(read(tmp_path, "class Turn: ...\nclass Other: ...", "x.py"), "Mine")
+        extract_class_source(read(tmp_path, "class Turn: ...\nclass Other: ...", "x.py"), "Mine")
     for line, name in (("from my_helpers import SIZE", "my_helpers"), ("from .mine import SIZE", ".mine")):
         with pytest.raises(BadRequest, match=f"cell 2, line 1: the class uses the module {re.escape(name)}, which"):
-            needed(read(tmp_path, notebook("import my_pictures", line, CLASS)), "Mine")
+            extract_class_source(read(tmp_path, notebook("import my_pictures", line, CLASS)), "Mine")
 
 
 def test_lines_are_those_that_the_student_knows(tmp_path: Path) -> None:
     file = read(tmp_path, "import os\n\nos.getpid()\nSIZE = 4\n\n" + CLASS, "x.py")
-    found = needed(file, "Mine")
+    found = extract_class_source(file, "Mine")
     line = found.source.splitlines().index("        return SIZE") + 1
     assert found.place(line) == "line 8"
-    found = needed(read(tmp_path, notebook("x = 1", "SIZE = 4", "y = 2\n" + CLASS)), "Mine")
+    found = extract_class_source(read(tmp_path, notebook("x = 1", "SIZE = 4", "y = 2\n" + CLASS)), "Mine")
     line = found.source.splitlines().index("        return SIZE") + 1
     assert found.place(line) == "cell 3, line 4"
 
@@ -138,8 +138,10 @@ def test_what_is_no_submission_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BadRequest, match="the file is empty"):
         read(tmp_path, "\n")
     with pytest.raises(BadRequest, match="defines no class Mine; cell 2 begins with %%writefile, so"):
-        needed(read(tmp_path, notebook("SIZE = 4", "%%writefile mine.py\n" + CLASS, "%run mine.py")), "Mine")
+        extract_class_source(
+            read(tmp_path, notebook("SIZE = 4", "%%writefile mine.py\n" + CLASS, "%run mine.py")), "Mine"
+        )
     with pytest.raises(BadRequest, match="a cell has the type 'Code'; expected code"):
         read(tmp_path, notebook("x = 1").replace('"code"', '"Code"'))
     with pytest.raises(BadRequest, match="defines no class Mine; cell 2, line 1: "):
-        needed(read(tmp_path, notebook("x = 1", "class Mine: return (")), "Mine")
+        extract_class_source(read(tmp_path, notebook("x = 1", "class Mine: return (")), "Mine")

@@ -8,11 +8,11 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent))
-from gostore.launch.place import Place
+from gostore.launch.place import ClusterDirectory
 from gostore.launch.processes import ProcessCluster
 
 how = sys.argv[1]
-place = Place(None, entry="little_node:main")
+place = ClusterDirectory(None, entry="little_node:main")
 place.boot()
 cluster = ProcessCluster(place, 3)
 cluster.start_sync()

@@ -14,7 +14,7 @@ from typing import Any
 import psutil
 import pytest
 
-from gostore.launch.place import Place
+from gostore.launch.place import ClusterDirectory
 from gostore.launch.processes import ProcessCluster
 
 HERE = Path(__file__).parent
@@ -95,7 +95,7 @@ def little(tmp_path: Path) -> Iterator[Callable[..., ProcessCluster]]:
     before = zygotes()
 
     def make(nodes: int | None = 3, *, path: Path | None = None, **keywords: Any) -> ProcessCluster:
-        place = Place(path, entry="little_node:main")
+        place = ClusterDirectory(path, entry="little_node:main")
         place.boot()
         options = {name: keywords.pop(name) for name in ("secret", "policies", "timeout_s", "name") if name in keywords}
         try:

@@ -2,7 +2,7 @@
 
 import ssl
 
-from gostore.launch.certificates import read_later
+from gostore.launch.certificates import defer_certificate_loading
 
 
 def use(context):
@@ -12,7 +12,7 @@ def use(context):
 def test_certificates_are_read_at_the_first_use(monkeypatch):
     read = []
     monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda context, *purpose: read.append(context))
-    with read_later():
+    with defer_certificate_loading():
         context = ssl.create_default_context()
         assert context.verify_mode is ssl.CERT_REQUIRED
     assert read == []
@@ -26,7 +26,7 @@ def test_a_context_that_checks_nobody_reads_them_later_too(monkeypatch):
     read = []
     monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda context, *purpose: read.append(context))
     monkeypatch.setattr(ssl.SSLContext, "set_default_verify_paths", read.append, raising=False)
-    with read_later():
+    with defer_certificate_loading():
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         context.set_default_verify_paths()
@@ -38,7 +38,7 @@ def test_a_context_that_checks_nobody_reads_them_later_too(monkeypatch):
 def test_others_read_them_at_once(monkeypatch):
     read = []
     monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda context, *purpose: read.append(context))
-    with read_later():
+    with defer_certificate_loading():
         server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         server.load_default_certs(ssl.Purpose.CLIENT_AUTH)
     assert read == [server]

@@ -16,7 +16,7 @@ from jupyter_client.manager import start_new_kernel
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported, Unreachable
 from gostore.launch.classroom import Classroom, new_secret
-from gostore.launch.invitation import Code
+from gostore.launch.invitation import JoinCode
 from gostore.launch.seat import node_name
 from gostore.viz.moment import moment_of
 
@@ -60,9 +60,9 @@ def said(notebook: subprocess.Popen[str]) -> str:
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "192.0.2.7", "2001:db8::7"])
 def test_a_code_says_where_the_class_is(host: str) -> None:
-    code = Code(host, 40123, new_secret())
-    assert Code.read(f" {code}\n") == code
-    assert len(str(Code("127.0.0.1", 40123, new_secret()))) == 25
+    code = JoinCode(host, 40123, new_secret())
+    assert JoinCode.read(f" {code}\n") == code
+    assert len(str(JoinCode("127.0.0.1", 40123, new_secret()))) == 25
 
 
 @pytest.mark.parametrize("code", ["", "40123", "0-k7q2-9fmx-3hst-8wzp", "40123-short", None, 7])

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 import gostore as gs
 from gostore.cli import main
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.client.record import read_record
 from gostore.core.errors import ConfigError
 from gostore.recovery.copies import refuse_copy
@@ -57,7 +57,7 @@ def test_a_copy_is_a_cluster_of_its_own(tmp_path: Path) -> None:
             copy.wait_ready_sync()
             assert copy.db.get_sync("x", "key") == "of the copy"
             lives = [node.life for cluster in (original, copy) for node in cluster.nodes.values()]
-            assert lives == [Life.RUNNING] * 6
+            assert lives == [ProcessState.RUNNING] * 6
     assert read_record(tmp_path / "a")["secret"] == secret  # type: ignore[index]
     assert read_record(tmp_path / "b")["secret"] != secret  # type: ignore[index]
 
@@ -91,6 +91,6 @@ def test_nodes_that_were_removed_by_command_do_not_come_back(tmp_path: Path) -> 
     with gs.launch(path=tmp_path) as cluster:
         assert set(cluster.nodes) == {"n1", "n2"}
         assert cluster.db.get_sync("x", "key") == "value"
-        assert cluster.nodes[cluster.add_node_sync("n3").name].life is Life.RUNNING
+        assert cluster.nodes[cluster.add_node_sync("n3").name].life is ProcessState.RUNNING
         cluster.wait_settled_sync()
     assert {"n1", "n2", "n3"} <= set(read_record(tmp_path)["nodes"])  # type: ignore[index]

@@ -8,37 +8,37 @@ import pytest
 
 from gostore.core.errors import BadRequest, Unauthorized, Unreachable
 from gostore.launch import invitation
-from gostore.launch.invitation import WRONG_MAX, Code, Invitation, accept
+from gostore.launch.invitation import WRONG_MAX, CodeExchangeServer, JoinCode, redeem_short_code
 
 pytest.importorskip("spake2")
 
 LONG = "40123-k7q2-9fmx-3hst-8wzp"
 
 
-def opened(text: str) -> Code:
-    code = Code.read(text)
+def opened(text: str) -> JoinCode:
+    code = JoinCode.read(text)
     assert code.is_short
     return code
 
 
-def wrong(code: Code) -> Code:
+def wrong(code: JoinCode) -> JoinCode:
     return code._replace(secret="2222" if code.secret != "2222" else "3333")
 
 
 def test_a_whole_class_gets_the_long_code_and_a_stranger_does_not() -> None:
     async def run() -> None:
-        desk = Invitation(LONG)
+        desk = CodeExchangeServer(LONG)
         code = opened(await desk.open("127.0.0.1"))
-        assert await asyncio.gather(*(accept(code) for _ in range(20))) == [LONG] * 20
+        assert await asyncio.gather(*(redeem_short_code(code) for _ in range(20))) == [LONG] * 20
         with pytest.raises(Unauthorized, match="not the classroom's letters"):
-            await accept(wrong(code))
-        assert await accept(code) == LONG
+            await redeem_short_code(wrong(code))
+        assert await redeem_short_code(code) == LONG
         desk.wrong = 2 * WRONG_MAX
         with pytest.raises(Unauthorized, match="ask the teacher for the long one"):
-            await accept(code)
+            await redeem_short_code(code)
         await desk.close()
         with pytest.raises(Unreachable):
-            await accept(code)
+            await redeem_short_code(code)
 
     asyncio.run(run())
 
@@ -49,7 +49,7 @@ def test_what_learns_nothing_is_no_guess(sent: bytes, monkeypatch: pytest.Monkey
     monkeypatch.setattr(invitation, "TIMEOUT_S", 0.2)
 
     async def run() -> None:
-        desk = Invitation(LONG)
+        desk = CodeExchangeServer(LONG)
         code = opened(await desk.open("127.0.0.1"))
         reader, writer = await asyncio.open_connection(code.host, code.port)
         writer.write(sent)
@@ -66,7 +66,7 @@ def test_who_leaves_with_the_sealed_answer_has_guessed() -> None:
     from spake2 import SPAKE2_A
 
     async def run() -> None:
-        desk = Invitation(LONG)
+        desk = CodeExchangeServer(LONG)
         code = opened(await desk.open("127.0.0.1"))
         desk.wrong = WRONG_MAX - 1
         for answered in (True, False):
@@ -92,7 +92,7 @@ def test_another_server_is_named(answer: bytes) -> None:
         server = await asyncio.start_server(serve, "127.0.0.1", 0)
         port = server.sockets[0].getsockname()[1]
         with pytest.raises(Unreachable, match=f"127.0.0.1:{port}"):
-            await accept(opened(f"{port}-k7q2"))
+            await redeem_short_code(opened(f"{port}-k7q2"))
         server.close()
 
     asyncio.run(run())
@@ -101,12 +101,12 @@ def test_another_server_is_named(answer: bytes) -> None:
 @pytest.mark.parametrize("text", ["40123", "40123-k7q", "40123-k7l2", "99999-k7q2", "", None, 7])
 def test_other_texts_are_no_codes(text: object) -> None:
     with pytest.raises(BadRequest, match="expected the code"):
-        Code.read(text)
+        JoinCode.read(text)
 
 
 def test_a_long_code_is_not_exchanged() -> None:
-    assert not Code.read(LONG).is_short
+    assert not JoinCode.read(LONG).is_short
 
 
 def test_a_short_code_may_be_typed_in_any_case() -> None:
-    assert Code.read(" 10.0.0.7:40123-K7Q2 ") == ("10.0.0.7", 40123, "k7q2")
+    assert JoinCode.read(" 10.0.0.7:40123-K7Q2 ") == ("10.0.0.7", 40123, "k7q2")

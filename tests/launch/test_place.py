@@ -14,13 +14,13 @@ import pytest
 
 from gostore.core.errors import ConfigError
 from gostore.launch import place as module
-from gostore.launch.place import Place
+from gostore.launch.place import ClusterDirectory
 
 from .conftest import living_fork
 
 
 def test_a_fork_does_not_keep_the_directory_of_a_killed_owner(tmp_path: Path) -> None:
-    first, second = (Place(tmp_path, entry="trivial_node:main") for _ in range(2))
+    first, second = (ClusterDirectory(tmp_path, entry="trivial_node:main") for _ in range(2))
     first.boot()
     try:
         with living_fork():
@@ -39,7 +39,7 @@ def test_the_limit_of_processes_is_not_mistaken_for_a_running_cluster(
     def refuse(*_: Any, **__: Any) -> Any:
         raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
 
-    place = Place(tmp_path, entry="trivial_node:main")
+    place = ClusterDirectory(tmp_path, entry="trivial_node:main")
     with monkeypatch.context() as patch:
         patch.setattr(module, "start_zygote", refuse)
         with pytest.raises(ConfigError, match=r"^no process could be started: .*ulimit -u: (\d+|unlimited); .*raise"):
@@ -50,7 +50,7 @@ def test_the_limit_of_processes_is_not_mistaken_for_a_running_cluster(
 
 def test_a_launcher_that_still_imports_is_not_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The wait blocks the loop of all clients."""
-    place = Place(tmp_path, entry="trivial_node:main")
+    place = ClusterDirectory(tmp_path, entry="trivial_node:main")
     place.boot()
     process, calls = place.process, []
     for name in ("kill", "wait"):
@@ -66,13 +66,13 @@ def test_the_nodes_begin_to_load_before_the_client_does(tmp_path: Path) -> None:
     program = """
 import sys
 from gostore.launch import launch
-from gostore.launch.place import Place
+from gostore.launch.place import ClusterDirectory
 
 def boot(self):
     print("asyncio" in sys.modules, "gostore.client" in sys.modules)
     raise SystemExit
 
-Place.boot = boot
+ClusterDirectory.boot = boot
 launch(1, path=sys.argv[1])
 """
     run = subprocess.run([sys.executable, "-c", program, str(tmp_path)], capture_output=True, text=True, check=False)

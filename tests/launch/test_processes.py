@@ -20,7 +20,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from gostore.client.nodes import Life
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import (
     BadRequest,
     ConfigError,
@@ -33,7 +33,7 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.launch import processes
-from gostore.launch.control import Control
+from gostore.launch.control import ZygoteClient
 from gostore.launch.place import FILES
 from gostore.launch.processes import ProcessCluster
 
@@ -126,14 +126,14 @@ def test_a_node_that_ends_just_before_it_is_killed_can_be_restarted(
 
         monkeypatch.setattr(cluster._control, "request", too_late)
         cluster.nodes["n2"].restart_sync()
-        assert cluster.life_of("n2") is Life.RUNNING
+        assert cluster.life_of("n2") is ProcessState.RUNNING
         assert cluster.pid_of("n2") != pid
 
 
 def test_the_late_end_of_a_removed_node_disturbs_nobody(little: Little) -> None:
     with little(1) as cluster:
         cluster._on_zygote({"event": "exit", "node": "gone", "status": 0})
-        assert cluster.life_of("n1") is Life.RUNNING
+        assert cluster.life_of("n1") is ProcessState.RUNNING
 
 
 def test_restart_of_a_running_node_kills_it_first(little: Little) -> None:
@@ -182,7 +182,7 @@ def test_a_crash_is_noticed_and_named_by_whoever_waits(little: Little) -> None:
         message = caught.value.message
         assert message.startswith("the cluster is not ready after 0.5 s: n2 ended with status 9")
         assert message.endswith("the end of the log of n2:\n    n2 begins")
-        assert cluster.nodes["n2"].life is Life.CRASHED
+        assert cluster.nodes["n2"].life is ProcessState.CRASHED
         assert not cluster.events.complete
 
 
@@ -301,7 +301,7 @@ def test_a_node_that_cannot_be_forked_leaves_nothing(
         (tmp_path / "n2").write_text("")
         with pytest.raises(ConfigError, match="n2: data_dir = "):
             cluster.nodes["n2"].restart_sync()
-        assert cluster.nodes["n2"].life is Life.KILLED
+        assert cluster.nodes["n2"].life is ProcessState.KILLED
         (tmp_path / "n2").unlink()
         cluster.nodes["n2"].restart_sync()
         cluster.wait_ready_sync()
@@ -316,16 +316,16 @@ def test_the_launcher_may_import_for_as_long_as_the_start_may_take(
     little: Little, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = little(1, timeout_s=300.0)
-    zygote, hello = cluster._place.process, Control.hello
+    zygote, hello = cluster._place.process, ZygoteClient.hello
     zygote.send_signal(signal.SIGSTOP)
 
-    async def slow_hello(control: Control, *arguments: float) -> None:
+    async def slow_hello(control: ZygoteClient, *arguments: float) -> None:
         asyncio.get_running_loop().call_later(0.1, zygote.send_signal, signal.SIGCONT)
         with monkeypatch.context() as patch:
             patch.setattr("gostore.launch.control.REQUEST_TIMEOUT_S", 0.01)
             await hello(control, *arguments)
 
-    monkeypatch.setattr(Control, "hello", slow_hello)
+    monkeypatch.setattr(ZygoteClient, "hello", slow_hello)
     with cluster:
         assert cluster.nodes["n1"].state == "online"
 
@@ -419,9 +419,9 @@ def test_a_policy_travels_to_every_node(little: Little) -> None:
 
 
 def test_a_cluster_that_is_dropped_ends(little: Little, tmp_path: Path) -> None:
-    from gostore.launch.place import Place
+    from gostore.launch.place import ClusterDirectory
 
-    place = Place(None, entry="little_node:main")
+    place = ClusterDirectory(None, entry="little_node:main")
     place.boot()
     cluster = ProcessCluster(place, 2).start_sync()
     cluster.snapshot_sync()

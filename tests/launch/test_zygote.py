@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest, ConfigError, Unavailable
-from gostore.launch.control import Control
+from gostore.launch.control import ZygoteClient
 from gostore.launch.spawn import start_zygote
 from gostore.launch.zygote import Zygote
 
@@ -35,7 +35,7 @@ class Watched:
         self._news = asyncio.Event()
         process = start_zygote(directory / "zygote.log", entry="trivial_node:main")
         self.pid = process.pid
-        self.control = Control(process, directory / "zygote.log", self._on_event)
+        self.control = ZygoteClient(process, directory / "zygote.log", self._on_event)
 
     def _on_event(self, event: dict[str, Any]) -> None:
         self.events.append(event)
@@ -224,7 +224,7 @@ def test_children_end_when_the_zygote_is_killed(tmp_path: Path) -> None:
 def test_a_zygote_that_cannot_import_the_node_says_why(tmp_path: Path) -> None:
     async def main() -> None:
         process = start_zygote(tmp_path / "zygote.log", entry="no_such_module:main")
-        control = Control(process, tmp_path / "zygote.log", lambda event: None)
+        control = ZygoteClient(process, tmp_path / "zygote.log", lambda event: None)
         await control.open()
         with pytest.raises(Unavailable, match="No module named 'no_such_module'"):
             await control.hello()

@@ -10,7 +10,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.play.player import Player
-from gostore.play.requests import requests_in
+from gostore.play.requests import find_request_kinds
 
 
 class Turn:
@@ -203,7 +203,7 @@ def test_other_messages_change_nothing_and_bad_input_is_refused(player: Player) 
     ],
 )
 def test_the_requests_are_found_in_the_class(body: str, kinds: list[str]) -> None:
-    assert requests_in(f"class A:\n    def on_request(self, request):\n        {body}\n") == kinds
+    assert find_request_kinds(f"class A:\n    def on_request(self, request):\n        {body}\n") == kinds
 
 
 def test_a_card_says_who_is_inside_and_a_node_that_starts_again_has_another_life(player: Player) -> None:

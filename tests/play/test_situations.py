@@ -6,8 +6,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.play.happen import facts_of
-from gostore.play.passed import Table
+from gostore.play.happen import count_situations
+from gostore.play.passed import SituationTable
 from gostore.play.situations import (
     CROSSED,
     INSIDE,
@@ -49,7 +49,7 @@ def test_a_calm_run_has_seen_nothing_that_a_mistake_needs(calm):
 @pytest.mark.parametrize("situation", seeds.a_third_of(one for one in SITUATIONS if one != UNSAVED))
 def test_each_situation_is_made_to_happen(calm, situation):
     player = calm.make(situation)
-    assert facts_of(player.game).found[situation]
+    assert count_situations(player.game).found[situation]
     assert player.view["note"].startswith(f"Now {situation}.")
 
 
@@ -93,7 +93,7 @@ def test_a_search_without_power_cuts_has_not_tried_what_a_class_forgets():
 
 
 def test_the_table_has_a_button_for_each(calm):
-    table = Table(calm)
+    table = SituationTable(calm)
     assert table.playable
     table._on_message(None, {"type": "make", "row": 0}, None)
     assert table.shown["row"] == 0

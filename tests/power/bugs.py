@@ -42,7 +42,7 @@ from gostore.consensus.messages import Point
 from gostore.consensus.outbox import Outbox
 from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, Timeout
-from gostore.core.keyvalue import Committed, PointRead, RangeRead
+from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.transaction import Transaction
 from gostore.experiments import simulation, workload
 from gostore.services.cls import admission
@@ -126,7 +126,7 @@ def in_a_hurry() -> AbstractContextManager[Any]:
 
 @bug("storage.wal", "acknowledge before the sync", blackout)
 def ack_before_sync() -> Any:
-    def when_synced(self: wal.Wal, tell: wal.Told) -> None:
+    def when_synced(self: wal.Wal, tell: wal.SyncCallback) -> None:
         self._dirty.set()
         asyncio.get_running_loop().call_soon(tell, None)
 
@@ -223,7 +223,7 @@ class Everywhere:
 def new_id_for_a_retry() -> Any:
     original = RemoteKeyValue.commit
 
-    async def commit(self: RemoteKeyValue, reads: Any, writes: Any, **options: Any) -> Committed:
+    async def commit(self: RemoteKeyValue, reads: Any, writes: Any, **options: Any) -> CommitResult:
         reads = list(reads)
         try:
             return await original(self, reads, writes, **{**options, "timeout_s": 0.5})
@@ -237,11 +237,11 @@ def new_id_for_a_retry() -> Any:
 def reads_not_validated() -> Any:
     original = Transaction.commit
 
-    async def commit(self: Transaction, **options: Any) -> Committed:
+    async def commit(self: Transaction, **options: Any) -> CommitResult:
         if self._writes:
             return await original(self, **options)
         self._finished = True
-        return Committed({})
+        return CommitResult({})
 
     return patch.object(Transaction, "commit", commit)
 
@@ -251,19 +251,21 @@ def reads_not_validated() -> Any:
 
 @bug("services.db.machine", "what a transaction has read is not validated (lost update)", profile("none"))
 def lost_update() -> Any:
-    original = transaction.find_clash
-    return patch.object(machine, "find_clash", lambda store, locks, reads, writes: original(store, locks, [], writes))
+    original = transaction.find_validation_conflict
+    return patch.object(
+        machine, "find_validation_conflict", lambda store, locks, reads, writes: original(store, locks, [], writes)
+    )
 
 
 @bug("services.db.machine", "only what is also written is validated (write skew)", profile("none"), tune=in_a_hurry)
 def write_skew() -> Any:
-    original = transaction.find_clash
+    original = transaction.find_validation_conflict
 
     def find_clash(store: Any, locks: Any, reads: Any, writes: Any) -> Any:
         kept = [r for r in reads if isinstance(r, RangeRead) or not writes or (r.container, r.key) in writes]
         return original(store, locks, kept, writes)
 
-    return patch.object(machine, "find_clash", find_clash)
+    return patch.object(machine, "find_validation_conflict", find_clash)
 
 
 @bug("services.db.transaction", "ranges are not validated (phantoms)", profile("none"))
@@ -520,15 +522,15 @@ def collected_too_early() -> Any:
 
     async def collect(self: collector.Collector, done: Any = None) -> Any:
         await self._tree.ready()
-        work = collector.Work()
+        work = collector.WorkTimer()
         self.__dict__["_before"] = await original_referenced(self, await self._intents(work), work)
         return await original_collect(self, done)
 
     return [
         patch.object(collector.Collector, "_referenced", referenced),
         patch.object(collector.Collector, "collect", collect),
-        patch.object(chunks.Holder, "pin", lambda self, key: self.has(key)),
-        patch.object(chunks.Holder, "_touch", lambda self, key: None),
+        patch.object(chunks.LocalChunks, "pin", lambda self, key: self.has(key)),
+        patch.object(chunks.LocalChunks, "_touch", lambda self, key: None),
     ]
 
 

@@ -13,7 +13,7 @@ from statistics import median
 from typing import Any
 
 from gostore.consensus.tunables import PROFILES
-from gostore.experiments.revision import code
+from gostore.experiments.revision import code_hash
 from gostore.experiments.soak import SoakPlan, read_tally
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -90,7 +90,7 @@ def ranges(seeds: Sequence[int]) -> str:
 
 def main(arguments: Sequence[str]) -> int:
     tally = Path(arguments[0]) if arguments else TALLY
-    rows = [row for row in read_tally(tally) if row["code"] == code()]
+    rows = [row for row in read_tally(tally) if row["code"] == code_hash()]
     for plan, (name, title) in DOCUMENTS.items():
         found = {row["seed"]: row for row in rows if SoakPlan.of(row) == plan}
         if found:
@@ -98,7 +98,7 @@ def main(arguments: Sequence[str]) -> int:
             document.write_text(page([found[seed] for seed in sorted(found)], ranges(list(found)), title))
             print(f"{document.relative_to(ROOT)}: {len(found):,} runs")
         else:  # expected after a soak with other settings
-            print(f"{tally} has no run of this code ({code()}) with {plan}: docs/{name} stays as it is")
+            print(f"{tally} has no run of this code ({code_hash()}) with {plan}: docs/{name} stays as it is")
     return 0
 
 

@@ -14,13 +14,13 @@ from unittest.mock import patch
 import pytest
 
 from gostore import node
-from gostore.client.nodes import Life
-from gostore.comm.answers import Answers
+from gostore.client.nodes import ProcessState
+from gostore.comm.answers import RpcServer
 from gostore.core.errors import GoStoreError
 from gostore.experiments.simulation import run_seed
 from gostore.services.cls import history
 from gostore.services.cls import service as cls_service
-from gostore.services.cls.arrival import Arrival
+from gostore.services.cls.arrival import FirstStartResult
 from gostore.sim import SimCluster, copies, simulate
 
 KEYS = [f"k{number}" for number in range(6)]
@@ -84,7 +84,7 @@ def a_first_node_that_is_back_first(seed: int) -> list[str]:
                 await cluster.sleep(0.1)
             await cluster.faults.restart("n2")
             await cluster.faults.restart("n3")
-            while cluster.life_of("n1") is not Life.CRASHED:
+            while cluster.life_of("n1") is not ProcessState.CRASHED:
                 await cluster.sleep(0.1)
             return [f"{key} is {found}" for key in KEYS if (found := await cluster.db.get("x", key)) != "acknowledged"]
 
@@ -121,7 +121,9 @@ def a_replaced_disk(seed: int) -> list[str]:
 
 
 def crashed(cluster: SimCluster) -> list[str]:
-    return [f"{name} {cluster.why_ended(name)}" for name in cluster.nodes if cluster.life_of(name) is Life.CRASHED]
+    return [
+        f"{name} {cluster.why_ended(name)}" for name in cluster.nodes if cluster.life_of(name) is ProcessState.CRASHED
+    ]
 
 
 def _told(run: Callable[[Any], list[str]], scenario: Any) -> list[str]:
@@ -136,10 +138,10 @@ def replicas_go_by_the_names_of_their_nodes() -> Any:
 
 
 def an_empty_disk_founds_a_cluster() -> Any:
-    async def ask_nobody(env: Any, config: Any) -> Arrival:
-        return Arrival(0, config.join)
+    async def ask_nobody(env: Any, config: Any) -> FirstStartResult:
+        return FirstStartResult(0, config.join)
 
-    return patch.object(node, "arrive", ask_nobody)
+    return patch.object(node, "discover_cluster", ask_nobody)
 
 
 def a_copy_keeps_the_secret() -> Any:
@@ -147,12 +149,12 @@ def a_copy_keeps_the_secret() -> Any:
 
 
 def clusters_of_one_name_ask_each_other() -> Any:
-    return patch.object(Answers, "_is_foreign", lambda self, peer, frame: False)
+    return patch.object(RpcServer, "_is_foreign", lambda self, peer, frame: False)
 
 
 @contextmanager
 def a_lost_disk_needs_another_name() -> Iterator[None]:
-    with patch.object(cls_service, "replaced", lambda known, join: None):
+    with patch.object(cls_service, "plan_replacement", lambda known, join: None):
         yield
 
 

@@ -17,7 +17,7 @@ import pytest
 from gostore.client import conditions
 from gostore.core.errors import Timeout
 from gostore.services.cls import swim
-from gostore.services.cls.detection import Detection
+from gostore.services.cls.detection import DetectorDriver
 from gostore.services.db.raft import RaftReplication
 from gostore.sim import simulate
 from tests.support.seeds import a_third_of
@@ -62,15 +62,15 @@ def join_without_a_founder(seed: int) -> None:
 
 @contextmanager
 def a_cleared_suspicion_wakes_nobody() -> Iterator[None]:
-    perform = Detection.perform
+    perform = DetectorDriver.perform
 
-    def deaf(self: Detection, effects: Sequence[swim.Effect]) -> None:
+    def deaf(self: DetectorDriver, effects: Sequence[swim.Effect]) -> None:
         for effect in effects:
-            quiet = isinstance(effect, swim.Cleared)
+            quiet = isinstance(effect, swim.MemberCleared)
             with patch.object(self._cls, "look_again", lambda: None) if quiet else nullcontext():
                 perform(self, [effect])
 
-    with patch.object(Detection, "perform", deaf):
+    with patch.object(DetectorDriver, "perform", deaf):
         yield
 
 

@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 
-from gostore.services.fs.logs import Logs
+from gostore.services.fs.logs import NamespaceShards
 from gostore.services.fs.transactions import Transactions
 from tests.support import seeds
 from tests.support.late_writes import CHANGES, FAULTS, REQUESTS, wrong_after
@@ -28,12 +28,12 @@ def decided_where_the_path_leads() -> Iterator[None]:
     def begin_in(_: Transactions, __: Any, writes: Sequence[Any]) -> list[Any]:
         return list(writes)
 
-    def directory_id(_: Logs, __: Any, new_id: Any) -> Any:
+    def directory_id(_: NamespaceShards, __: Any, new_id: Any) -> Any:
         return new_id()
 
     with ExitStack() as stack:
         stack.enter_context(patch.object(Transactions, "_begin_in", begin_in))
-        stack.enter_context(patch.object(Logs, "directory_id", directory_id))
+        stack.enter_context(patch.object(NamespaceShards, "directory_id", directory_id))
         yield
 
 

@@ -64,7 +64,7 @@ def test_a_patch_ends_with_its_run() -> None:
         assert hunt.BUGS["lost_update"].where == "services.db.machine"
     from gostore.services.db import machine, transaction
 
-    assert machine.find_clash is transaction.find_clash
+    assert machine.find_validation_conflict is transaction.find_validation_conflict
 
 
 def test_the_page_of_a_soak_says_what_was_violated_and_what_happened() -> None:

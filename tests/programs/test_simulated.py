@@ -181,7 +181,7 @@ def test_a_program_that_may_not_be_watched_is_tested_all_the_same(monkeypatch: p
         raise PermissionError
 
     assert gs.workload("echo", NODE, nodes=1, seconds=1).figures["watched"]
-    monkeypatch.setattr("gostore.programs.threads.Threads._waits", refused)
+    monkeypatch.setattr("gostore.programs.threads.IdleDetector._waits", refused)
     result = gs.workload("echo", NODE, nodes=1, seconds=1)
     assert result, result
     assert not result.figures["watched"]

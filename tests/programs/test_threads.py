@@ -27,7 +27,7 @@ def test_who_waits_for_a_thread_that_it_has_just_begun_does_not_rest(monkeypatch
     """The thread begins after its program was asked how many it has, and before it is asked what they do."""
     with subprocess.Popen([sys.executable, "-c", WORKS_IN_A_THREAD], stdin=subprocess.PIPE) as program:
         assert program.stdin is not None
-        watched, tasks = threads.Threads(program.pid), f"/proc/{program.pid}/task"
+        watched, tasks = threads.IdleDetector(program.pid), f"/proc/{program.pid}/task"
 
         def rests() -> bool:
             look = watched.look()

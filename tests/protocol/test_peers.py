@@ -9,7 +9,7 @@ import random
 import pytest
 
 import gostore as gs
-from gostore.protocol.peers import SHARED_FROM, OtherNodes, besides
+from gostore.protocol.peers import SHARED_FROM, OtherNodes, names_except
 from gostore.protocol.values import pack, unpack
 
 NAMES = tuple(f"n{number}" for number in range(1, 8))
@@ -18,7 +18,7 @@ PLACES = {name: place for place, name in enumerate(NAMES)}
 
 @pytest.mark.parametrize("own", ["n1", "n4", "n7"])
 def test_it_is_as_good_as_a_tuple(own):
-    plain = besides(NAMES, PLACES, own)
+    plain = names_except(NAMES, PLACES, own)
     shared = OtherNodes(NAMES, PLACES, own)
     assert type(plain) is tuple
     assert shared == plain

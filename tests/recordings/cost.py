@@ -19,8 +19,8 @@ import psutil
 import gostore as gs
 from gostore.protocol import prepare
 from gostore.protocol.values import pack
-from gostore.recordings.noted import Noted
-from gostore.recordings.notes import Notes
+from gostore.recordings.noted import RecordingProtocol
+from gostore.recordings.notes import FileInputLog
 
 MESSAGES = 40_000
 TURNS = 60
@@ -84,7 +84,10 @@ def turn_us(core: Any, data: bytes) -> float:
 def main() -> None:
     program, data = prepare(Rally), pack({"type": "ball", "text": "x" * 50})
     folder = Path(tempfile.mkdtemp())
-    noting, plain = core_of(Noted(program, Notes(folder / "n1", 1), time.monotonic)), core_of(program)
+    noting, plain = (
+        core_of(RecordingProtocol(program, FileInputLog(folder / "n1", 1), time.monotonic)),
+        core_of(program),
+    )
     costs = []
     for number in range(TURNS):
         cores = (noting, plain) if number % 2 else (plain, noting)

@@ -20,7 +20,7 @@ from gostore.check.history import History
 from gostore.core.errors import BadRequest, ConfigError, Corrupt, NotSupported
 from gostore.protocol.values import pack
 from gostore.recordings import notes
-from gostore.recordings.noted import Noted
+from gostore.recordings.noted import RecordingProtocol
 from gostore.recordings.recording import MAGIC, Recording
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.testbed.recorded import recording_of
@@ -262,9 +262,11 @@ def noting_on_disk(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     monkeypatch.setattr(notes, "NODE_BYTES_MAX", 60_000)
     monkeypatch.setattr(notes, "FIRST_BYTES", 4096)
 
-    def noted(cluster: Any, place: Any, life: int) -> Noted:
-        return Noted(
-            place.program, notes.Notes(tmp_path / notes.FOLDER / place.name, life), lambda: cluster.sim.scheduler.now
+    def noted(cluster: Any, place: Any, life: int) -> RecordingProtocol:
+        return RecordingProtocol(
+            place.program,
+            notes.FileInputLog(tmp_path / notes.FOLDER / place.name, life),
+            lambda: cluster.sim.scheduler.now,
         )
 
     monkeypatch.setattr(SimProtocolCluster, "noted", noted)
@@ -284,7 +286,7 @@ def long_run(cls: type, root: Path) -> tuple[Any, Recording]:
         cluster.run(ask())
         attributes = cluster.attributes_sync()
         sources = {name: program.source for name, program in cluster.programs().items()}
-        return cluster, recording_of(cluster, notes.notes_in(root), cluster.sim.now, sources, attributes)
+        return cluster, recording_of(cluster, notes.read_input_logs(root), cluster.sim.now, sources, attributes)
 
 
 def test_a_long_run_keeps_its_last_part(noting_on_disk: Path) -> None:

@@ -11,7 +11,7 @@ import pytest
 from gostore.core.errors import Corrupt
 from gostore.protocol import prepare
 from gostore.protocol.node import Core
-from gostore.recordings.states import Surroundings, Uncopyable, packed_app, restored_app
+from gostore.recordings.states import ModuleVariables, UncopyableState, checkpoint_app, restore_app
 
 
 class Holder:
@@ -68,11 +68,11 @@ def started(cls: type) -> Core:
 
 def test_a_copy_is_the_same_again() -> None:
     core = started(Holder)
-    around = Surroundings(type(core.app))
+    around = ModuleVariables(type(core.app))
     core.request(7, "wait", (1, [2]))
-    packed = msgpack.unpackb(msgpack.packb(packed_app(core, around)), strict_map_key=False)
+    packed = msgpack.unpackb(msgpack.packb(checkpoint_app(core, around)), strict_map_key=False)
     other = started(Holder)
-    again = restored_app(packed, other, Surroundings(type(other.app)), lambda number: number + 1)
+    again = restore_app(packed, other, ModuleVariables(type(other.app)), lambda number: number + 1)
     assert type(again) is type(other.app)
     assert (again.all, again.seen is again.all, again.both["a"] is again.all) == (core.app.all, True, True)
     assert (again.counts, again.later, again.recent, again.recent.maxlen) == (
@@ -89,8 +89,8 @@ def test_a_copy_is_the_same_again() -> None:
 
 def test_what_cannot_be_copied_is_named() -> None:
     core = started(Bad)
-    with pytest.raises(Uncopyable, match=r"Bad\.add holds the function .*lambda.*cannot be copied"):
-        packed_app(core, Surroundings(type(core.app)))
+    with pytest.raises(UncopyableState, match=r"Bad\.add holds the function .*lambda.*cannot be copied"):
+        checkpoint_app(core, ModuleVariables(type(core.app)))
 
 
 @pytest.mark.parametrize(
@@ -99,4 +99,4 @@ def test_what_cannot_be_copied_is_named() -> None:
 def test_a_damaged_copy_is_refused(packed: Any) -> None:
     core = started(Holder)
     with pytest.raises(Corrupt, match="does not fit the class"):
-        restored_app(packed, core, Surroundings(type(core.app)), int)
+        restore_app(packed, core, ModuleVariables(type(core.app)), int)

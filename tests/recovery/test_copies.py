@@ -10,14 +10,14 @@ import pytest
 
 from gostore.core.errors import ConfigError
 from gostore.recovery import copies
-from gostore.recovery.copies import PLACE, is_copy, place_of, refuse_copy
+from gostore.recovery.copies import PLACE, is_copy, read_anchor_identity, refuse_copy
 
 RESTORES = 12
 
 
 def test_either_the_file_or_its_time_makes_the_original(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(copies, "_generation", lambda file: 7)
-    number, changed_ns, _ = place_of(tmp_path)
+    number, changed_ns, _ = read_anchor_identity(tmp_path)
     assert {
         "the same": is_copy(tmp_path, [number, changed_ns, 7]),
         "chown": is_copy(tmp_path, [number, changed_ns - 1, 7]),
@@ -37,7 +37,7 @@ def test_either_the_file_or_its_time_makes_the_original(tmp_path: Path, monkeypa
 
 def test_what_has_changed_is_written_down_at_each_start(tmp_path: Path) -> None:
     """So that a ``chown`` now and other numbers later do not make a copy of the original."""
-    number, changed_ns, generation = place_of(tmp_path)
+    number, changed_ns, generation = read_anchor_identity(tmp_path)
     for known in ([number, changed_ns], [number, changed_ns - 1, generation], [number + 1, changed_ns, generation]):
         (tmp_path / PLACE).write_text(json.dumps(known))
         refuse_copy(tmp_path)
@@ -48,7 +48,7 @@ def test_a_backup_that_is_put_back_is_refused_whatever_number_it_gets(tmp_path: 
     node, backup = tmp_path / "n2", tmp_path / "backup"
     node.mkdir()
     refuse_copy(node)
-    if not place_of(node)[2]:
+    if not read_anchor_identity(node)[2]:
         pytest.skip("this file system has no generations")
     shutil.copytree(node, backup)
     for _ in range(RESTORES):

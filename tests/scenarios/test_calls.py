@@ -20,7 +20,7 @@ from collections import deque
 from dataclasses import dataclass
 
 from gostore.comm import calls
-from gostore.comm.calls import Callee, Caller, CallLimits, Conversation, OutCall, Session
+from gostore.comm.calls import Callee, CalleeState, Caller, CallLimits, OutCall, Session
 from tests.support.chance import Steady
 
 LIMITS = CallLimits(attempt_timeout_s=0.25, attempts_max=4, calls_in_flight_max=64, answers_kept_max=16)
@@ -48,7 +48,7 @@ class Line:
         self.network: deque[Message] = deque()
         self.lines: list[str] = []
         self.caller = Caller(LIMITS, Steady())
-        self.conversation = Conversation("callee")
+        self.conversation = CalleeState("callee")
         self.names: dict[int, str] = {}
         self.incarnation = 0
         self.restart()

@@ -18,7 +18,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass
 
-from gostore.services.cls.gossip import PROFILES, Deliver, Gossip, Item, Pull, Tell
+from gostore.services.cls.gossip import PROFILES, DeliverEvent, Gossip, Item, PullView, SendGossip
 
 TUNABLES = PROFILES["fast"]
 
@@ -90,13 +90,13 @@ class Group:
     def _perform(self, name: str, effects: list) -> None:
         for effect in effects:
             match effect:
-                case Tell(to, items):
+                case SendGossip(to, items):
                     self.lines.append(f"{name} -> {to}: {', '.join(str(item.event) for item in items)}")
                     self.network.append((name, to, items))
-                case Deliver(event, path):
+                case DeliverEvent(event, path):
                     self.members[name].version = (event.epoch, event.digest)
                     self.lines.append(f"{name}: applies {event}, which came by {' '.join(path)}")
-                case Pull(source):
+                case PullView(source):
                     self.lines.append(f"{name}: asks {source} for its view")
                     self.pull(name, source)
 

@@ -16,13 +16,13 @@ Commands:
 
 from __future__ import annotations
 
-from gostore.cluster import NodeState, RingCache, RingSpec, View, found
+from gostore.cluster import NodeState, RingCache, RingSpec, View, initial_shard_members
 from gostore.core.address import Address
-from gostore.services.cls.machine import Machine, pack
+from gostore.services.cls.machine import MembershipMachine, pack
 from gostore.services.cls.masters import (
-    Dead,
-    Depart,
-    Join,
+    DeathReport,
+    DepartureRequest,
+    JoinRequest,
     Master,
     NodeEvent,
     Request,
@@ -43,7 +43,7 @@ class Cluster:
         self.expect = 1
         self.master: Master
         self.lines: list[str] = []
-        self.machine = Machine(View("test", 0, {}, RINGS, cache=RingCache()), lambda event, view: None)
+        self.machine = MembershipMachine(View("test", 0, {}, RINGS, cache=RingCache()), lambda event, view: None)
         self.voters: tuple[str, ...] = ()
         self.learners: tuple[str, ...] = ()
 
@@ -59,7 +59,7 @@ class Cluster:
             expect_timeout_s=EXPECT_TIMEOUT_S,
             masters_max=3,
             seat_timeout_s=SEAT_TIMEOUT_S,
-            found=lambda view: found(view, 1),
+            found=lambda view: initial_shard_members(view, 1),
         )
         self.plan(*requests)
 
@@ -98,9 +98,9 @@ class Cluster:
             self.lines.append(f"{' '.join(self.voters)} vote{learning}")
 
 
-def join(name: str, options: dict[str, str]) -> Join:
+def join(name: str, options: dict[str, str]) -> JoinRequest:
     port = int(options.get("port", 7000 + int(name[1:])))
-    return Join(
+    return JoinRequest(
         name=name,
         address=Address("127.0.0.1", port, port),
         rest_port=0,
@@ -113,9 +113,9 @@ def request(cluster: Cluster, name: str, args: list[str], options: dict[str, str
         case "join", [who]:
             return join(who, options)
         case "dead", [who]:
-            return Dead(who, int(options.get("incarnation", cluster.view.members[who].incarnation)))
+            return DeathReport(who, int(options.get("incarnation", cluster.view.members[who].incarnation)))
         case "depart", [who, state]:
-            return Depart(who, cluster.view.members[who].incarnation, NodeState(state))
+            return DepartureRequest(who, cluster.view.members[who].incarnation, NodeState(state))
     raise ValueError(f"no such command: {name} {args}")
 
 

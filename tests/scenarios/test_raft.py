@@ -43,7 +43,7 @@ from gostore.consensus import (
     Raft,
     RaftTunables,
     Ready,
-    Restored,
+    RestoredState,
     Snapshot,
 )
 from gostore.consensus.messages import (
@@ -55,7 +55,7 @@ from gostore.consensus.messages import (
     HeartbeatReply,
     ReadReply,
     ReadRequest,
-    Stale,
+    StaleTermReply,
     TimeoutNow,
     Vote,
     VoteReply,
@@ -107,7 +107,7 @@ def words(message: Message) -> str:
             return f"read index? {number}, {term}"
         case ReadReply(number=number, index=index):
             return f"read index {number}: {index}, {term}"
-        case Stale():
+        case StaleTermReply():
             return f"you are behind, {term}"
     raise AssertionError(message)
 
@@ -158,7 +158,7 @@ class Replica:
         self.written = list(disk.entries)
         self.state = disk.state
         self.applied = disk.start.index
-        restored = Restored.of(disk.hard, disk.start, disk.configuration, list(disk.entries))
+        restored = RestoredState.of(disk.hard, disk.start, disk.configuration, list(disk.entries))
         patience = 0.1 * int(self.name[1:])
         self.raft = Raft(self.name, restored, self, self.world.tunables, Patience(patience), self.world.now_s)
 

@@ -24,14 +24,14 @@ from gostore.services.cls.swim import (
     PING,
     PING_REQ,
     PROFILES,
-    Cleared,
-    Died,
     Effect,
+    MemberCleared,
+    MemberDied,
+    MemberRefuted,
+    MemberSuspected,
     Message,
-    Refuted,
     Rumour,
     Send,
-    Suspected,
     Swim,
 )
 
@@ -101,7 +101,7 @@ class Group:
             if isinstance(effect, Send):
                 self._send(name, effect)
             else:
-                self.concluded.append(type(effect).__name__.lower())
+                self.concluded.append(type(effect).__name__.removeprefix("Member").lower())
                 self.lines.append(f"{name}: {_conclusion(effect)}   (period {self.now_s / TUNABLES.period_s:.1f})")
 
     def _send(self, source: str, send: Send) -> None:
@@ -124,13 +124,13 @@ class Group:
 
 def _conclusion(effect: Effect) -> str:
     match effect:
-        case Suspected(name, incarnation, first_hand):
+        case MemberSuspected(name, incarnation, first_hand):
             return f"suspects {name}, incarnation {incarnation}" + ("" if first_hand else ", because it was told so")
-        case Cleared(name, incarnation):
+        case MemberCleared(name, incarnation):
             return f"{name} is alive after all, incarnation {incarnation}"
-        case Died(name, incarnation):
+        case MemberDied(name, incarnation):
             return f"{name} is dead, incarnation {incarnation}"
-        case Refuted(incarnation):
+        case MemberRefuted(incarnation):
             return f"I am alive! incarnation {incarnation}"
     raise AssertionError(effect)
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from gostore.storage import index as index_module
 from gostore.storage import segments
-from gostore.storage.index import BUFFERED, MISSING, GroupIndex, LogIndex, location_of, place_of
+from gostore.storage.index import BUFFERED, MISSING, GroupIndex, LogIndex, decode_location, encode_location
 from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord
 
 steps = st.lists(
@@ -68,8 +68,8 @@ def test_what_is_no_outline_is_refused(outline: bytes) -> None:
 
 def test_locations() -> None:
     for segment, offset in ((1, 0), (9_999_999_9, (1 << 32) - 1)):
-        location = location_of(segment, offset)
-        assert place_of(location) == (segment, offset)
+        location = encode_location(segment, offset)
+        assert decode_location(location) == (segment, offset)
         assert not location & BUFFERED
     assert MISSING & BUFFERED
 
@@ -82,9 +82,9 @@ def test_live_bytes_follow_the_entries() -> None:
     log = LogIndex()
     size = RECORD_SIZE_BYTES + 10
     for index in range(1, 6):
-        log.append(7, 1, index, 10, location_of(1, index * 100))
+        log.append(7, 1, index, 10, encode_location(1, index * 100))
     assert log.live == {1: 5 * size}
-    log.relocate(record(segments.COPY, 2, b"0123456789"), location_of(2, 0))
+    log.relocate(record(segments.COPY, 2, b"0123456789"), encode_location(2, 0))
     assert log.live == {1: 4 * size, 2: size}
     log.relocate(record(segments.COPY, 3, b"0123456789"), BUFFERED | 1)
     assert log.live == {1: 3 * size, 2: size}
@@ -108,14 +108,14 @@ def test_live_bytes_follow_the_entries() -> None:
 def test_a_record_that_does_not_follow_is_refused(bad: RawRecord) -> None:
     log = LogIndex()
     for index in range(1, 4):
-        log.replay(record(segments.ENTRY, index), location_of(1, index), oldest=True)
+        log.replay(record(segments.ENTRY, index), encode_location(1, index), oldest=True)
     with pytest.raises(ValueError):
-        log.replay(bad, location_of(1, 9), oldest=True)
+        log.replay(bad, encode_location(1, 9), oldest=True)
 
 
 def test_a_group_without_its_outline_is_refused() -> None:
     with pytest.raises(ValueError):
-        LogIndex().replay(record(segments.OUTLINE, 1, GroupIndex(1).outline()), location_of(2, 9), oldest=False)
+        LogIndex().replay(record(segments.OUTLINE, 1, GroupIndex(1).outline()), encode_location(2, 9), oldest=False)
 
 
 GROUPS = (1, 7, 300)
@@ -141,7 +141,7 @@ class Plain:
         """Both sides take the same step, this one through the records that a log would hold."""
         first, entries = self.groups.setdefault(group, (1_000_000 * group, []))
         place = int(where * len(entries))
-        location, length = location_of(number // 7 + 1, 1000 * number), 300 + number
+        location, length = encode_location(number // 7 + 1, 1000 * number), 300 + number
         payload = b"x" * length
         if what == "append" or not entries:
             term = 500 + number // 9
@@ -182,7 +182,7 @@ class Plain:
                         assert log.holds(entry, location) == (type_ in (segments.ENTRY, segments.COPY))
                         assert not any(log.holds(entry, location + step) for step in (-1, 1))
                 else:
-                    assert not log.holds(RawRecord(segments.ENTRY, group, 0, index, 0, b""), location_of(1, 0))
+                    assert not log.holds(RawRecord(segments.ENTRY, group, 0, index, 0, b""), encode_location(1, 0))
         assert {segment: size for segment, size in log.live.items() if size} == live
         assert log.missing() is None
 
@@ -222,9 +222,9 @@ def test_what_an_outline_leaves_open_is_filled_by_copies(steps: list[tuple[str, 
             plain.step(number, *step)
         log = LogIndex()
         for outline in plain.outlines():
-            log.replay(outline, location_of(9, 0), oldest=True)
-            log.replay(outline, location_of(9, 0), oldest=True)
-            log.replay(outline, location_of(9, 0), oldest=False)
+            log.replay(outline, encode_location(9, 0), oldest=True)
+            log.replay(outline, encode_location(9, 0), oldest=True)
+            log.replay(outline, encode_location(9, 0), oldest=False)
         assert log.live == {}
         missing = [
             (group, first + place)
@@ -277,37 +277,37 @@ def test_an_outline_must_make_sense(pairs: list[tuple[int, int]], good: bool) ->
 def test_what_does_not_follow_is_named() -> None:
     log = LogIndex()
     for index in (257, 258, 259):
-        log.replay(record(segments.ENTRY, index), location_of(1, index), oldest=False)
+        log.replay(record(segments.ENTRY, index), encode_location(1, index), oldest=False)
     for index in (256, 259, 261):
         with pytest.raises(ValueError, match=f"entry {index} of group 7 cannot follow entry 259"):
-            log.replay(record(segments.ENTRY, index), location_of(1, 9), oldest=False)
+            log.replay(record(segments.ENTRY, index), encode_location(1, 9), oldest=False)
     for type_ in (segments.SUFFIX, segments.COPY):
         for index in (256, 260):
             with pytest.raises(ValueError, match=f"there is no entry {index} in group 7"):
-                log.replay(record(type_, index), location_of(1, 9), oldest=False)
+                log.replay(record(type_, index), encode_location(1, 9), oldest=False)
         with pytest.raises(ValueError, match="there is no entry 1 in group 8"):
-            log.replay(RawRecord(type_, 8, 1, 1, 0, b""), location_of(1, 9), oldest=False)
+            log.replay(RawRecord(type_, 8, 1, 1, 0, b""), encode_location(1, 9), oldest=False)
     for type_ in (0, 7, 255):
         with pytest.raises(ValueError, match=f"there is no record type {type_}"):
-            log.replay(record(type_, 258), location_of(1, 9), oldest=False)
+            log.replay(record(type_, 258), encode_location(1, 9), oldest=False)
     outline = log.groups[7].outline()
     others = (record(segments.OUTLINE, 258, outline), record(segments.OUTLINE, 257, outline + bytes(16)))
     for other in others:
         for oldest in (False, True):
             with pytest.raises(ValueError, match="group 7 does not match its outline record"):
-                log.replay(other, location_of(1, 9), oldest=oldest)
+                log.replay(other, encode_location(1, 9), oldest=oldest)
     before = log.outlines()
-    log.replay(record(segments.SYNCED, 0), location_of(1, 9), oldest=False)
-    log.replay(record(segments.OUTLINE, 257, outline), location_of(1, 9), oldest=False)
+    log.replay(record(segments.SYNCED, 0), encode_location(1, 9), oldest=False)
+    log.replay(record(segments.OUTLINE, 257, outline), encode_location(1, 9), oldest=False)
     assert log.outlines() == before
-    assert log.holds(record(segments.ENTRY, 257), location_of(1, 257))
+    assert log.holds(record(segments.ENTRY, 257), encode_location(1, 257))
 
 
 def test_a_group_may_begin_by_what_it_has_dropped() -> None:
     log = LogIndex()
-    log.replay(record(segments.PREFIX, 10), location_of(1, 0), oldest=False)
+    log.replay(record(segments.PREFIX, 10), encode_location(1, 0), oldest=False)
     assert (log.groups[7].first, log.groups[7].next) == (10, 10)
-    log.replay(record(segments.ENTRY, 10), location_of(1, 0), oldest=False)
+    log.replay(record(segments.ENTRY, 10), encode_location(1, 0), oldest=False)
     assert log.groups[7].next == 11
 
 

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from gostore.core.errors import Corrupt, NotSupported
 from gostore.storage import segments
-from gostore.storage.segments import HEAD_SIZE_BYTES, RECORD_SIZE_BYTES, Head, RawRecord, Scan
+from gostore.storage.segments import HEAD_SIZE_BYTES, RECORD_SIZE_BYTES, RawRecord, Scan, SegmentHeader
 
-HEAD = Head(number=3, mark=0x9E37_79B9, start=HEAD_SIZE_BYTES)
+HEAD = SegmentHeader(number=3, mark=0x9E37_79B9, start=HEAD_SIZE_BYTES)
 
 u16, u32, u64 = (st.integers(0, (1 << bits) - 1) for bits in (16, 32, 64))
 records = st.builds(
@@ -27,7 +27,7 @@ records = st.builds(
 batches = st.lists(st.lists(records, min_size=1, max_size=5), max_size=5)
 
 
-def build(batches: list[list[RawRecord]], head: Head = HEAD) -> tuple[bytes, list[int], list[int]]:
+def build(batches: list[list[RawRecord]], head: SegmentHeader = HEAD) -> tuple[bytes, list[int], list[int]]:
     """A segment in which each batch was synced before the next: its bytes, and where records and batches begin."""
     data, records, begins = bytearray(segments.encode_head(head)), [], []
     for batch in batches:
@@ -38,7 +38,7 @@ def build(batches: list[list[RawRecord]], head: Head = HEAD) -> tuple[bytes, lis
     return bytes(data), records, begins
 
 
-def scan(data: bytes, *, last: bool = True, head: Head = HEAD) -> tuple[list[RawRecord], Scan]:
+def scan(data: bytes, *, last: bool = True, head: SegmentHeader = HEAD) -> tuple[list[RawRecord], Scan]:
     found = Scan("wal/3", head, lambda offset, size: data[offset : offset + size], len(data), last=last)
     return [record._replace(payload=bytes(record.payload)) for _, record in found], found
 
@@ -142,7 +142,7 @@ def test_a_record_is_valid_in_its_place_only() -> None:
 
 
 def test_damage_before_the_start_is_refused() -> None:
-    head = Head(3, HEAD.mark, HEAD_SIZE_BYTES + RECORD_SIZE_BYTES)
+    head = SegmentHeader(3, HEAD.mark, HEAD_SIZE_BYTES + RECORD_SIZE_BYTES)
     data, *_ = build([[RawRecord(segments.OUTLINE, 1, 0, 1, 0, b"")]], head)
     assert scan(data, head=head)[1].torn == 0
     with pytest.raises(Corrupt, match="when the segment was created"):
@@ -152,9 +152,9 @@ def test_damage_before_the_start_is_refused() -> None:
 @settings(deadline=None)
 @given(u64, u32, u32)
 def test_a_head_is_read_and_any_damage_to_it_refused(number: int, mark: int, start: int) -> None:
-    data = segments.encode_head(Head(number, mark, start))
+    data = segments.encode_head(SegmentHeader(number, mark, start))
     assert len(data) == HEAD_SIZE_BYTES
-    assert segments.decode_head("f", data + b"more") == Head(number, mark, start)
+    assert segments.decode_head("f", data + b"more") == SegmentHeader(number, mark, start)
     for place in range(len(data)):
         with pytest.raises((Corrupt, NotSupported)):
             segments.decode_head("f", data[:place] + bytes([data[place] ^ 4]) + data[place + 1 :])
@@ -193,7 +193,7 @@ GOLDEN = bytes.fromhex(
 
 def test_segments_of_the_first_version_are_read_and_written() -> None:
     """A node is upgraded with its data: whoever changes the format must change its version."""
-    head = Head(3, HEAD.mark, 44)
+    head = SegmentHeader(3, HEAD.mark, 44)
     entry, note = RawRecord(1, 1, 2, 3, 4, b"value"), RawRecord(6, 0, 0, 0, 0, b"")
     assert segments.decode_head("wal/3", GOLDEN) == head
     assert scan(GOLDEN, head=head)[0] == [entry, note]
@@ -241,7 +241,7 @@ def test_every_flipped_bit_and_every_cut_of_a_record_is_noticed(payload: bytes) 
 @pytest.mark.parametrize("mark", [0, HEAD.mark - 1, HEAD.mark + 1, (1 << 32) - 1])
 def test_a_record_of_another_segment_is_none_of_this(mark: int) -> None:
     """The disk may give back what once stood there: valid, and of a file that was removed."""
-    other = Head(HEAD.number, mark, HEAD.start)
+    other = SegmentHeader(HEAD.number, mark, HEAD.start)
     batch = [RawRecord(segments.ENTRY, 1, 1, 1, 0, b"a")]
     data, *_ = build([batch])
     theirs, offsets, _ = build([batch], other)
@@ -255,7 +255,7 @@ def test_a_record_of_another_segment_is_none_of_this(mark: int) -> None:
 def test_marks_and_places_are_added_modulo_their_size() -> None:
     """Also where the sum is just what fits, and just what does not."""
     for mark in ((1 << 32) - 1 - HEAD_SIZE_BYTES, (1 << 32) - HEAD_SIZE_BYTES, (1 << 32) - 1):
-        head = Head(1, mark, HEAD_SIZE_BYTES)
+        head = SegmentHeader(1, mark, HEAD_SIZE_BYTES)
         batch = [RawRecord(segments.ENTRY, 1, 1, index, 0, b"x") for index in range(3)]
         data, offsets, _ = build([batch], head)
         assert scan(data, head=head)[0] == batch

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from gostore.core.address import Address
 
 if TYPE_CHECKING:
-    from gostore.services.cls import ClsService
+    from gostore.services.cls import MembershipService
     from gostore.sim.world import World
 
 PORT = 7000
@@ -38,7 +38,7 @@ class OfService:
     """Asks the membership of the node, once there is one."""
 
     def __init__(self) -> None:
-        self.cls: ClsService | None = None
+        self.cls: MembershipService | None = None
 
     def address(self, name: str) -> Address | None:
         return self.cls.address(name) if self.cls is not None else None

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from gostore.env import RealDisk
-from gostore.system.descriptors import Reserve
+from gostore.system.descriptors import DescriptorReserve
 
 
 def test_files_can_be_opened_when_nothing_else_can(tmp_path: Path) -> None:
@@ -48,7 +48,7 @@ def test_files_can_be_opened_when_nothing_else_can(tmp_path: Path) -> None:
 
 
 def test_the_reserve_is_filled_again() -> None:
-    reserve = Reserve(3)
+    reserve = DescriptorReserve(3)
     tries = iter([OSError(errno.EMFILE, "none left"), "opened", "opened"])
 
     def open_one() -> str:

@@ -6,12 +6,12 @@ import gc
 import subprocess
 import sys
 
-from gostore.system.garbage import COLLECTED_AFTER, FROZEN_BY_PYTHON_MAX, fewer_collections, only_new_garbage
+from gostore.system.garbage import COLLECTED_AFTER, FROZEN_BY_PYTHON_MAX, fewer_collections, freeze_existing_objects
 
 # In a process of its own: the tests have set their objects aside for good.
 CYCLES = """
 import gc, weakref
-from gostore.system.garbage import only_new_garbage
+from gostore.system.garbage import freeze_existing_objects
 
 class Cycle:
     def __init__(self):
@@ -19,13 +19,13 @@ class Cycle:
 
 earlier, old = weakref.ref(Cycle()), Cycle()
 try:
-    with only_new_garbage():
+    with freeze_existing_objects():
         new, old = weakref.ref(Cycle()), weakref.ref(old)
         gc.collect()
         print(earlier() is None, new() is None, old() is None)
         raise KeyboardInterrupt
 except KeyboardInterrupt:
-    with only_new_garbage():
+    with freeze_existing_objects():
         print(old() is None)
 """
 
@@ -37,7 +37,7 @@ def test_older_objects_are_passed_over_until_the_next_time() -> None:
 
 def test_what_the_program_has_set_aside_stays_there() -> None:
     gc.freeze()
-    with only_new_garbage():
+    with freeze_existing_objects():
         pass
     assert gc.get_freeze_count() > FROZEN_BY_PYTHON_MAX
 

@@ -14,7 +14,7 @@ import pytest
 
 from gostore.core.errors import BadRequest
 from gostore.system import frames
-from gostore.system.pool import Lost, Pool, Worker
+from gostore.system.pool import LostJob, Pool, Worker
 
 
 def doubling(deadly: int, wrong: int) -> Callable[[int], int]:
@@ -52,7 +52,7 @@ def test_a_process_that_dies_costs_the_job_it_was_at() -> None:
     with Pool(partial(doubling, 7, -1), range(500), 2) as pool:
         found = dict(pool)
     lost = found.pop(7)
-    assert isinstance(lost, Lost)
+    assert isinstance(lost, LostJob)
     assert "SIGKILL" in lost.why
     assert found == {number: 2 * number for number in range(500) if number != 7}
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from gostore.system.turns import on_one_processor
+from gostore.system.turns import pin_to_one_cpu
 
 pytestmark = pytest.mark.skipif(
     sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2, reason="needs Linux and two processors"
@@ -24,7 +24,7 @@ def child() -> Iterator[int]:
 
 def test_both_are_on_one_processor_until_the_end_even_of_an_error(child: int) -> None:
     before, within = os.sched_getaffinity(0), []
-    with pytest.raises(ZeroDivisionError), on_one_processor([child]):  # noqa: PT012
+    with pytest.raises(ZeroDivisionError), pin_to_one_cpu([child]):  # noqa: PT012
         within += [os.sched_getaffinity(0), os.sched_getaffinity(child)]
         raise ZeroDivisionError
     assert within[0] == within[1]
@@ -35,5 +35,5 @@ def test_both_are_on_one_processor_until_the_end_even_of_an_error(child: int) ->
 @pytest.mark.parametrize("others", [[], [2**30]], ids=["alone", "ended"])
 def test_a_thread_stays_free_without_a_process_that_can_follow(others: list[int]) -> None:
     before = os.sched_getaffinity(0)
-    with on_one_processor(others):
+    with pin_to_one_cpu(others):
         assert os.sched_getaffinity(0) == before

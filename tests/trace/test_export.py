@@ -13,7 +13,7 @@ from hypothesis import HealthCheck, given, settings
 
 from gostore.core.events import Event
 from gostore.trace import export_perfetto, export_shiviz
-from gostore.trace.export import sentence
+from gostore.trace.export import format_event_line
 from tests.support.journals import Run, runs
 
 with_files = settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -32,7 +32,7 @@ def shiviz(run: Run, path: Path) -> list[tuple[str, dict[str, int], str]]:
 
 def test_a_shiviz_log_has_no_character_that_ends_a_line_in_javascript() -> None:
     event = Event("n1", 1, "put", 1, 0.0, None, {"key": "a\u2028b\u2029c\rd", "name": "ü"})
-    line = sentence(event)
+    line = format_event_line(event)
     assert not set(line) & set("\n\r\u2028\u2029")
     assert json.loads(line.partition(" ")[2]) == event.data
 

@@ -8,12 +8,12 @@ import threading
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.bench.sim import Asker
+from gostore.bench.sim import PingProtocol
 from gostore.core.events import Event
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.sim import scheduler, simulate
 from gostore.trace import Journal
-from gostore.trace.kept import SLACK, KeptEvents, event_of
+from gostore.trace.kept import SLACK, EventBuffer, event_of
 
 
 def message(seq):
@@ -30,7 +30,7 @@ def started(seq):
     st.integers(1, 6), st.lists(st.sampled_from(["message", "message", "event", "trim", "read", "latest"]), max_size=60)
 )
 def test_it_is_the_end_of_all_that_was_added(size_max, steps):
-    kept, added = KeptEvents(size_max), []
+    kept, added = EventBuffer(size_max), []
     for seq, step in enumerate([*steps, "read"], 1):
         if step == "message":
             kept.add_message(message(seq))
@@ -49,7 +49,7 @@ def test_it_is_the_end_of_all_that_was_added(size_max, steps):
 
 
 def test_a_message_becomes_an_event_once():
-    kept = KeptEvents(10)
+    kept = EventBuffer(10)
     kept.add_message(message(2))
     [event] = kept.latest(1, bool)
     assert kept.read()[0] is event
@@ -58,7 +58,7 @@ def test_a_message_becomes_an_event_once():
 
 
 def test_a_look_at_the_latest_events_makes_no_others():
-    kept, made = KeptEvents(1_000), []
+    kept, made = EventBuffer(1_000), []
     for seq in range(1, 1_000):
         kept.add_message(("n1", seq, "send", seq, 0.5, lambda *parts: made.append(parts) or {}, "n2", seq, "a", 1, b""))
     assert [event.seq for event in kept.latest(2, bool)] == [998, 999]
@@ -66,7 +66,7 @@ def test_a_look_at_the_latest_events_makes_no_others():
 
 
 def test_threads_that_read_meanwhile_see_each_event_once_and_in_order():
-    kept, count, wrong = KeptEvents(500), 60_000, []
+    kept, count, wrong = EventBuffer(500), 60_000, []
 
     def read():
         while kept.arrived < count:
@@ -92,7 +92,7 @@ def test_threads_that_read_meanwhile_see_each_event_once_and_in_order():
 def test_a_long_simulation_frees_the_messages_that_its_journal_forgets(monkeypatch):
     monkeypatch.setitem(Journal.__init__.__kwdefaults__, "kept_max", 400)
     monkeypatch.setattr(scheduler, "COLLECT_YOUNG_EVERY", 100)
-    with simulate(5, protocol=Asker, seed=1) as cluster:
+    with simulate(5, protocol=PingProtocol, seed=1) as cluster:
         cluster.sleep_sync(30)
         journal = cluster.events
         assert journal.position > 5_000
@@ -101,7 +101,7 @@ def test_a_long_simulation_frees_the_messages_that_its_journal_forgets(monkeypat
 
 
 def test_a_subscriber_hears_messages_from_its_start_to_its_end():
-    with simulate(3, protocol=Asker, seed=1) as cluster:
+    with simulate(3, protocol=PingProtocol, seed=1) as cluster:
         cluster.sleep_sync(1)
         heard, since = [], cluster.events.position
         unsubscribe = cluster.events.subscribe(heard.append, ["recv"])
@@ -114,7 +114,7 @@ def test_a_subscriber_hears_messages_from_its_start_to_its_end():
 
 
 def test_a_journal_from_a_file_can_be_pickled(tmp_path):
-    with simulate(3, protocol=Asker, seed=1) as cluster:
+    with simulate(3, protocol=PingProtocol, seed=1) as cluster:
         cluster.sleep_sync(1)
         cluster.events.save(tmp_path / "run.jsonl")
     loaded = Journal.load(tmp_path / "run.jsonl")

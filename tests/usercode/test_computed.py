@@ -13,7 +13,7 @@ import pytest
 import gostore as gs
 from gostore.core.slots import PolicySource
 from gostore.lab.subject import subject_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 
 
 def milliseconds() -> int:
@@ -100,7 +100,7 @@ class Node:
 
 @pytest.fixture
 def subject() -> Any:
-    found: Any = subject_of(needed(HANDED_IN, "Node"), protocol=True)
+    found: Any = subject_of(extract_class_source(HANDED_IN, "Node"), protocol=True)
     yield found
     found.close()
 

@@ -14,7 +14,7 @@ import pytest
 from gostore.core.slots import PolicySource
 from gostore.usercode.live import policy_source
 from gostore.usercode.loader import Code
-from gostore.usercode.steps import Steps
+from gostore.usercode.steps import StepBudget
 from tests.support import seeds
 
 
@@ -86,5 +86,5 @@ def test_what_is_one_thing_in_the_program_is_one_on_a_node(monkeypatch: pytest.M
     for name in "ABCDE":
         monkeypatch.setitem(globals(), name, draw.choice(made[3:]))
     source = policy_source(Mine)
-    there = Code(PolicySource.from_wire(source.to_wire())).load("policy", vars(builtins) | Steps().names)
+    there = Code(PolicySource.from_wire(source.to_wire())).load("policy", vars(builtins) | StepBudget().names)
     assert there().shape() == Mine().shape()

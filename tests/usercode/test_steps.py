@@ -9,7 +9,7 @@ import pytest
 
 from gostore.core.slots import PolicySource
 from gostore.usercode.loader import Code
-from gostore.usercode.steps import STEPS_MAX, EndlessLoop, Steps
+from gostore.usercode.steps import STEPS_MAX, EndlessLoop, StepBudget
 
 FOREVER = {
     "a loop": "while True: pass",
@@ -25,8 +25,8 @@ FOREVER = {
 }
 
 
-def steps_of(text: str) -> tuple[Steps, Any]:
-    steps = Steps()
+def steps_of(text: str) -> tuple[StepBudget, Any]:
+    steps = StepBudget()
     body = "".join(f"    {line}\n" for line in text.split("\n"))
     cls = Code(PolicySource("Mine", f"class Mine:\n  def run(self):\n{body}")).load(
         "test", vars(builtins) | steps.names

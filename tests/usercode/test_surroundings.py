@@ -14,7 +14,7 @@ import gostore as gs
 from gostore.core.errors import PolicyError
 from gostore.core.slots import PolicySource
 from gostore.lab.subject import subject_of
-from gostore.lab.submissions import needed
+from gostore.lab.submissions import extract_class_source
 from gostore.usercode.clocks import EPOCH_S
 
 IMPORTS: Final = """
@@ -116,7 +116,7 @@ def simulated() -> Any:
 @pytest.fixture(scope="module")
 def graded() -> Iterator[Any]:
     """The grader's way: the class runs in a process of its own."""
-    subject: Any = subject_of(needed(SOURCE, "Reader"), protocol=True)
+    subject: Any = subject_of(extract_class_source(SOURCE, "Reader"), protocol=True)
     yield lambda seed: subject.simulate(2, seed)
     subject.close()
 

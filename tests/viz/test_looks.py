@@ -2,7 +2,7 @@
 
 import pytest
 
-from gostore.viz.graph import Drawn
+from gostore.viz.graph import ClusterGraph
 from gostore.viz.moment import LOOKS
 from gostore.viz.scene import cluster_picture
 from gostore.viz.svg import svg_of
@@ -21,12 +21,12 @@ from gostore.viz.svg import svg_of
 def test_every_trouble_is_drawn(feed, look, words, trouble):
     if "groups" in trouble:
         trouble = {"groups": [{**feed.groups()[0], "decides_alone": True}]}
-    picture = cluster_picture(Drawn(feed.snapshot(5, gone=("n5",), **trouble)))
+    picture = cluster_picture(ClusterGraph(feed.snapshot(5, gone=("n5",), **trouble)))
     assert [look, words] in picture["chips"]
     assert words in svg_of({**picture, "gauges": [], "ticker": []})
 
 
 @pytest.mark.parametrize("look", sorted({*LOOKS.values()}))
 def test_every_state_of_a_node_is_drawn(feed, look):
-    picture = cluster_picture(Drawn(feed.snapshot(5)))
+    picture = cluster_picture(ClusterGraph(feed.snapshot(5)))
     assert "all of them" in svg_of({**picture, "gauges": [], "ticker": [], "chips": [[look, "all of them"]]})

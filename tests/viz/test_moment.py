@@ -8,8 +8,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.viz.graph import Drawn
-from gostore.viz.past import Past
+from gostore.viz.graph import ClusterGraph
+from gostore.viz.past import RecentEvents
 from gostore.viz.scene import cluster_picture
 from tests.support.truth import contradictions
 
@@ -63,7 +63,7 @@ def test_all_that_a_picture_says_agrees(
     events = [source.event("testbed", "fault", fault="isolate", arguments={"node": "n2"})]
     source.at_s += 1
     events += [] if cut else [source.event("testbed", "fault", fault="heal", arguments={})]
-    picture = cluster_picture(Drawn(snapshot), Past(events, started_ms=feed.STARTED_MS))
+    picture = cluster_picture(ClusterGraph(snapshot), RecentEvents(events, started_ms=feed.STARTED_MS))
     for selected in (None, names[chosen % len(names)]):
         assert contradictions(seen_of(picture, selected)) == []
 
@@ -77,7 +77,9 @@ def test_after_a_cut_the_network_is_whole_and_a_later_death_is_no_part_of_it(fee
         source.at_s += 1
 
     def story(count: int) -> dict[str, str]:
-        return dict(cluster_picture(Drawn(snapshot), Past(events[:count], started_ms=feed.STARTED_MS))["story"])
+        return dict(
+            cluster_picture(ClusterGraph(snapshot), RecentEvents(events[:count], started_ms=feed.STARTED_MS))["story"]
+        )
 
     assert story(2)["head"] == "The network is whole again."
     assert story(2)["more"].startswith("n3 is suspected. It has not answered")
@@ -92,9 +94,9 @@ def test_a_node_that_was_killed_comes_back_into_no_healed_network(feed: ModuleTy
     for fault, arguments in steps:
         events.append(source.event("testbed", "fault", fault=fault, arguments=arguments))
         source.at_s += 1
-    past = Past(events, started_ms=feed.STARTED_MS)
+    past = RecentEvents(events, started_ms=feed.STARTED_MS)
     snapshot = feed.snapshot(5, groups=feed.groups(5))
     snapshot["nodes"][2] |= {"alive": False, "life": "killed", "state": "joining"}
-    assert cluster_picture(Drawn(snapshot), past)["story"]["more"] == "n3 is being started again."
+    assert cluster_picture(ClusterGraph(snapshot), past)["story"]["more"] == "n3 is being started again."
     snapshot["nodes"][2] |= {"alive": True, "life": "running"}
-    assert cluster_picture(Drawn(snapshot), past)["story"]["head"] == "n3 is joining."
+    assert cluster_picture(ClusterGraph(snapshot), past)["story"]["head"] == "n3 is joining."

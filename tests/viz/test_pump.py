@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from gostore.viz.pump import LoopPump, Pump
+from gostore.viz.pump import PeriodicLoopTask, PeriodicThread
 
 WAIT_S = 300.0
 
@@ -18,7 +18,7 @@ def test_it_works_again_and_again_until_it_is_stopped() -> None:
         if len(calls) == 3:
             third.set()
 
-    pump = Pump(work, interval_s=0.001, name="test")
+    pump = PeriodicThread(work, interval_s=0.001, name="test")
     pump.start()
     assert third.wait(WAIT_S)
     pump.stop()
@@ -28,7 +28,7 @@ def test_it_works_again_and_again_until_it_is_stopped() -> None:
 
 def test_a_nudge_does_not_wait_for_the_interval() -> None:
     worked = threading.Event()
-    pump = Pump(worked.set, interval_s=3600, name="test")
+    pump = PeriodicThread(worked.set, interval_s=3600, name="test")
     pump.start()
     pump.nudge()
     assert worked.wait(WAIT_S)
@@ -44,7 +44,7 @@ def test_it_goes_on_after_an_error(caplog: pytest.LogCaptureFixture) -> None:
             raise RuntimeError("the disk is full of bees")
         second.set()
 
-    pump = Pump(work, interval_s=0.001, name="test")
+    pump = PeriodicThread(work, interval_s=0.001, name="test")
     pump.start()
     assert second.wait(WAIT_S)
     pump.stop()
@@ -58,7 +58,7 @@ def test_it_can_stop_itself() -> None:
         pump.stop()
         ended.set()
 
-    pump = Pump(work, interval_s=0.001, name="test")
+    pump = PeriodicThread(work, interval_s=0.001, name="test")
     pump.start()
     assert ended.wait(WAIT_S)
     pump._thread.join(WAIT_S)
@@ -67,7 +67,7 @@ def test_it_can_stop_itself() -> None:
 
 def test_a_shorter_interval_counts_at_once() -> None:
     worked = threading.Event()
-    pump = Pump(worked.set, interval_s=3600, name="test")
+    pump = PeriodicThread(worked.set, interval_s=3600, name="test")
     pump.start()
     pump.interval_s = 0.001
     assert worked.wait(WAIT_S)
@@ -90,7 +90,7 @@ def test_without_threads_it_works_on_the_event_loop(caplog: pytest.LogCaptureFix
                 woken.clear()
                 await woken.wait()
 
-        pump = LoopPump(work, interval_s=0.001, name="test")
+        pump = PeriodicLoopTask(work, interval_s=0.001, name="test")
         pump.start()
         await until(3)
         pump.interval_s = 3600

@@ -9,7 +9,7 @@ import pytest
 
 from gostore.core.errors import BadRequest
 from gostore.trace import Journal
-from gostore.viz.recording import film_of
+from gostore.viz.recording import build_playback
 
 
 def looks(film: dict[str, object], node: str) -> list[str]:
@@ -30,7 +30,7 @@ def test_a_kill_a_partition_and_their_end_are_in_the_film(feed: ModuleType) -> N
         source.at_s += 1
         events.append(source.event("testbed", "fault", fault=word, arguments=arguments))
         events.append(source.recv("n1", "n2", "cls", "ping"))
-    film = film_of(events)
+    film = build_playback(events)
     assert looks(film, "n3") == ["online", "down", "online"]
     assert looks(film, "n1") == ["online", "cut off", "online"]
     times = [frame["t"] for frame in film["frames"]]
@@ -46,7 +46,7 @@ def test_a_run_of_a_users_protocol_is_a_film_too(feed: ModuleType) -> None:
     source = feed.Feed()
     events = [source.event(node, "node_started", incarnation=1) for node in ("n1", "n2")]
     events.append(source.event("n1", "request", operation=1, name="enter", args=[]))
-    first, *_ = (frame["picture"] for frame in film_of(events)["frames"] if "picture" in frame)
+    first, *_ = (frame["picture"] for frame in build_playback(events)["frames"] if "picture" in frame)
     assert first["kind"] == "protocol"
     assert first["story"] == {"head": "Two nodes run your protocol.", "more": ""}
 
@@ -66,4 +66,4 @@ def test_a_saved_journal_plays_as_well_and_an_empty_one_says_why_not(feed: Modul
 def test_a_node_that_gave_up_has_crashed(feed: ModuleType) -> None:
     source = feed.Feed()
     events = [source.event("n1", "node_ready", epoch=1), source.event("n1", "node_stopping", reason="disk")]
-    assert looks(film_of(events), "n1") == ["online", "down"]
+    assert looks(build_playback(events), "n1") == ["online", "down"]

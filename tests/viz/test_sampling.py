@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from gostore.core.events import Event
 from gostore.viz.moment import moment_of
-from gostore.viz.sampling import LINKS_MAX, PULSES_MAX, Gauges, Sampler, apply_states, figure, kind_of
+from gostore.viz.sampling import LINKS_MAX, PULSES_MAX, Gauges, Sampler, apply_states, format_number, kind_of
 from gostore.viz.story import story_of
 from gostore.viz.why import why
 
@@ -104,7 +104,7 @@ def test_rates_are_never_negative_and_the_minute_is_bounded(steps: list[tuple[fl
 
 @pytest.mark.parametrize(("value", "words"), [(0, "0"), (3.14, "3.1"), (12.6, "13"), (8412, "8,412")])
 def test_figures_for_people(value: float, words: str) -> None:
-    assert figure(value) == words
+    assert format_number(value) == words
 
 
 def test_news_change_the_snapshot_before_the_next_one(feed: ModuleType) -> None:

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gostore.viz.graph import graph_of
-from gostore.viz.past import clock
-from gostore.viz.scene import cluster_picture, graph_picture, ring_of, size
+from gostore.viz.past import format_clock
+from gostore.viz.scene import cluster_picture, format_bytes, graph_picture, ring_of
 from gostore.viz.widget import GraphView
 
 
@@ -148,7 +148,7 @@ def test_the_graph_of_a_cluster_is_a_graph_like_others(feed: ModuleType) -> None
 
 @given(st.floats(0, 1e6))
 def test_the_clock_is_cut_and_never_shows_sixty_seconds(seconds: float) -> None:
-    minutes, rest = clock(seconds, digits=2).split(":")
+    minutes, rest = format_clock(seconds, digits=2).split(":")
     assert float(rest) < 60
     assert len(rest) == 5
     assert int(minutes) * 60 + float(rest) == pytest.approx(seconds, abs=0.011)
@@ -158,7 +158,7 @@ def test_the_clock_is_cut_and_never_shows_sixty_seconds(seconds: float) -> None:
     ("count", "words"), [(0, "0 B"), (999, "999 B"), (1400, "1.4 kB"), (14_000, "14 kB"), (5e12, "5.0 TB")]
 )
 def test_sizes_for_people(count: float, words: str) -> None:
-    assert size(count) == words
+    assert format_bytes(count) == words
 
 
 def seen(graph: nx.Graph) -> dict[str, list[object]]:

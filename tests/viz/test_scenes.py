@@ -14,7 +14,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import Unavailable
 from gostore.viz import scenes
-from gostore.viz.scenes import SCENES, Director, Question, Scene
+from gostore.viz.scenes import SCENES, DemoRunner, LectureDemo, Question
 
 WAIT_S = 300.0
 ROUNDS = int(os.environ.get("SCENE_ROUNDS", "10"))
@@ -27,7 +27,7 @@ class Room:
     def __init__(self, cluster: Any) -> None:
         self.changed = threading.Condition()
         self.steps: list[str] = []
-        self.director = Director(cluster, self._look)
+        self.director = DemoRunner(cluster, self._look)
 
     def _look(self) -> None:
         with self.changed:
@@ -52,9 +52,9 @@ def stage(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[Any], Any]], R
     cluster = SimpleNamespace(world="processes", nodes=nodes, faults=quiet, fs=files)
 
     def build(play: Callable[[Any], Any]) -> Room:
-        scene = Scene("Try it", lambda stage: Question("What happens?", ("this", "that")), play)
+        scene = LectureDemo("Try it", lambda stage: Question("What happens?", ("this", "that")), play)
         monkeypatch.setattr(scenes, "SCENES", (scene,))
-        monkeypatch.setattr(scenes.Stage, "prepare", lambda stage: None)
+        monkeypatch.setattr(scenes.DemoContext, "prepare", lambda stage: None)
         return Room(cluster)
 
     return build

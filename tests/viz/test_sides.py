@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.viz.graph import Drawn
+from gostore.viz.graph import ClusterGraph
 from gostore.viz.moment import moment_of
 from gostore.viz.scene import cluster_picture
 from gostore.viz.sides import sides_of
@@ -40,7 +40,7 @@ def test_the_side_with_a_majority_decides_and_the_other_is_cut_off_not_dead(feed
         (("n3", "n4", "n5"), True),
         (("n1", "n2"), False),
     ]
-    picture = cluster_picture(Drawn(snapshot))
+    picture = cluster_picture(ClusterGraph(snapshot))
     assert {node["id"]: node["state"] for node in picture["nodes"]} == {
         "n1": "cut off", "n2": "cut off", "n3": "online", "n4": "online", "n5": "online",
     }  # fmt: skip
@@ -62,7 +62,7 @@ def test_every_wall_goes_round_one_side(feed: ModuleType, colors: list[int]) -> 
     groups = [group for group in groups if group]
     if len(groups) < 2:
         return
-    picture = cluster_picture(Drawn(cut(feed, *groups)))
+    picture = cluster_picture(ClusterGraph(cut(feed, *groups)))
     assert len(picture["walls"]) == len(groups) - 1
     turns = {n["id"]: math.atan2(n["x"], -n["y"]) / (2 * math.pi) for n in picture["nodes"]}
     enclosed = [
@@ -73,10 +73,10 @@ def test_every_wall_goes_round_one_side(feed: ModuleType, colors: list[int]) -> 
 
 
 def test_all_stay_in_place_where_a_side_consists_of_neighbours(feed: ModuleType) -> None:
-    before = {n["id"]: (n["x"], n["y"]) for n in cluster_picture(Drawn(feed.snapshot(7)))["nodes"]}
-    together = cluster_picture(Drawn(cut(feed, ["n7", "n1"], ["n2", "n3", "n4", "n5", "n6"])))
+    before = {n["id"]: (n["x"], n["y"]) for n in cluster_picture(ClusterGraph(feed.snapshot(7)))["nodes"]}
+    together = cluster_picture(ClusterGraph(cut(feed, ["n7", "n1"], ["n2", "n3", "n4", "n5", "n6"])))
     assert {n["id"]: (n["x"], n["y"]) for n in together["nodes"]} == before
-    apart = cluster_picture(Drawn(cut(feed, ["n2", "n4"], ["n1", "n3", "n5", "n6", "n7"])))
+    apart = cluster_picture(ClusterGraph(cut(feed, ["n2", "n4"], ["n1", "n3", "n5", "n6", "n7"])))
     moved = [n["id"] for n in apart["nodes"] if (n["x"], n["y"]) != before[n["id"]]]
     assert len(moved) == 2, "two change places"
 
@@ -85,7 +85,7 @@ def test_all_stay_in_place_where_a_side_consists_of_neighbours(feed: ModuleType)
 def test_a_node_that_was_stopped_is_not_down(feed: ModuleType, life: str, word: str) -> None:
     snapshot = feed.snapshot(3)
     snapshot["nodes"][1].update(alive=False, life=life)
-    assert cluster_picture(Drawn(snapshot))["nodes"][1]["state"] == word
+    assert cluster_picture(ClusterGraph(snapshot))["nodes"][1]["state"] == word
 
 
 def test_a_lesson_decides_itself_who_writes_in_a_partition(feed: ModuleType) -> None:

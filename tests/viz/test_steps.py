@@ -8,8 +8,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.testbed.attributes import CALLBACKS_MAX, glimpse
-from gostore.trace.kept import KeptEvents
+from gostore.testbed.attributes import CALLBACKS_MAX, preview_value
+from gostore.trace.kept import EventBuffer
 from gostore.viz.recording import Recording
 from gostore.viz.steps import Steps
 
@@ -64,7 +64,7 @@ def test_it_begins_when_all_nodes_run(steps: Steps) -> None:
 def test_a_journal_without_nodes_is_refused() -> None:
     with gs.simulate(1, protocol=Count, seed=1) as cluster:
         pass
-    cluster.events._kept = KeptEvents(1)
+    cluster.events._kept = EventBuffer(1)
     with pytest.raises(BadRequest, match="nothing to play"):
         cluster.events.play()
 
@@ -78,5 +78,5 @@ def test_a_long_run_costs_no_more_notes_than_a_short_one() -> None:
 
 @pytest.mark.parametrize("value", [list(range(10**5)), dict.fromkeys(range(10**5)), set(range(10**5)), "x" * 10**5])
 def test_a_large_attribute_is_told_by_its_beginning(value: Any) -> None:
-    assert len(glimpse(value)) <= 60
-    assert isinstance(value, str) or glimpse(value).startswith("100000: ")
+    assert len(preview_value(value)) <= 60
+    assert isinstance(value, str) or preview_value(value).startswith("100000: ")

@@ -14,7 +14,7 @@ from gostore.viz.assets import script
 from gostore.viz.graph import graph_of
 from gostore.viz.sampling import Gauges, with_traffic
 from gostore.viz.scene import cluster_picture, graph_picture, ring_of
-from gostore.viz.svg import TEXTURES, arc_path, merged, node_places, svg_of
+from gostore.viz.svg import TEXTURES, arc_path, merge_arcs, node_places, svg_of
 from gostore.viz.ticker import Ticker
 
 SPACE = "{http://www.w3.org/2000/svg}"
@@ -68,7 +68,7 @@ def test_discs_do_not_overlap(feed: ModuleType, count: int) -> None:
 
 
 def test_neighbouring_arcs_of_one_owner_are_one() -> None:
-    assert merged([[0, 0.25, 1, 2], [0.25, 0.25, 1, 3], [0.5, 0.5, 2, 1]]) == [(0, 0.5, 1), (0.5, 0.5, 2)]
+    assert merge_arcs([[0, 0.25, 1, 2], [0.25, 0.25, 1, 3], [0.5, 0.5, 2, 1]]) == [(0, 0.5, 1), (0.5, 0.5, 2)]
 
 
 def test_a_whole_ring_of_one_node_is_visible() -> None:

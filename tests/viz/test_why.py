@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from gostore.viz.moment import moment_of
-from gostore.viz.past import Past
+from gostore.viz.past import RecentEvents
 from gostore.viz.why import why as answer_of
 
 
 def why(about: str, snapshot: dict[str, Any], events: list[Any]) -> dict[str, str]:
-    moment = moment_of(snapshot, Past(events, started_ms=snapshot["started_ms"]))
+    moment = moment_of(snapshot, RecentEvents(events, started_ms=snapshot["started_ms"]))
     return dict(zip(("title", "text"), answer_of(about, moment), strict=True))
 
 

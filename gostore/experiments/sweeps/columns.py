@@ -42,7 +42,7 @@ def is_number(values: Any) -> bool:
     return values.dtype.kind in "iuf" and bool(values.map(math.isfinite).all())
 
 
-def is_share(column: str, values: Any) -> bool:
+def is_proportion(column: str, values: Any) -> bool:
     """Return whether a column holds proportions: booleans, or unitless numbers from 0 to 1 that are not all equal."""
     if values.dtype.kind == "b":
         return True

@@ -9,18 +9,18 @@ from decimal import Decimal
 from statistics import fmean, median, stdev
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.arguments import names_taken, own_number
+from gostore.core.arguments import accepted_arguments, from_numpy_scalar
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import median_range, runs_needed, share_interval, t_quantile
+from gostore.core.intervals import median_range, proportion_interval, runs_needed, t_quantile
 from gostore.experiments.sweeps.columns import name_of
 from gostore.experiments.sweeps.runs import (
     SAMPLES,
     check_columns,
-    finite,
+    count_proportion_trials,
+    find_varying_settings,
     hashable,
-    left_out,
+    require_finite,
     runs_of,
-    shares_of,
     values_of,
 )
 
@@ -73,9 +73,9 @@ def compare(
     single = isinstance(x, str) or (len(columns) == 1 and not any(isinstance(key, tuple) for key in published_keys))
     check_columns(table, [*columns, y])
     runs, _ = runs_of(table, y)
-    unnamed = left_out(runs, columns)
-    trials_per_run = shares_of(y, runs) if statistic == "mean" else 0
-    keys = PublishedFigures(published_values)
+    unnamed = find_varying_settings(runs, columns)
+    trials_per_run = count_proportion_trials(y, runs) if statistic == "mean" else 0
+    keys = PublishedValues(published_values)
     results = []
     every = [*columns, *unnamed]
     for group_key, group in table.groupby([table[name].map(hashable) for name in every], sort=False, dropna=False):
@@ -105,7 +105,7 @@ def compare(
     return compared if compared["note"].any() else compared.drop(columns="note")
 
 
-class PublishedFigures:
+class PublishedValues:
     """A lookup table of published values that tolerates floating-point error in its keys and tracks unused keys."""
 
     def __init__(self, published: Mapping[Any, Any]) -> None:
@@ -121,7 +121,7 @@ class PublishedFigures:
         if key is NOWHERE:
             return None, 0.0
         self._used.add(key)
-        number = own_number(self._published[key])
+        number = from_numpy_scalar(self._published[key])
         try:
             digits = Decimal(str(number)).as_tuple().exponent
             return float(number), 0.5 * 10.0**digits if isinstance(digits, int) else 0.0
@@ -135,13 +135,13 @@ class PublishedFigures:
 def _same(key: Any, value: Any) -> bool:
     if isinstance(key, tuple) and isinstance(value, tuple):
         return len(key) == len(value) and all(map(_same, key, value))
-    numbers = all(isinstance(own_number(each), int | float) for each in (key, value))
+    numbers = all(isinstance(from_numpy_scalar(each), int | float) for each in (key, value))
     return math.isclose(key, value, rel_tol=ROUNDING) if numbers else bool(name_of(key) == name_of(value))
 
 
 def _theory(published: Callable[..., float], rows: pd.DataFrame) -> float | None:
     """Evaluate the theoretical formula ``published`` for the settings of ``rows``. Return None if there are no rows."""
-    names = names_taken(published, [str(name) for name in rows.columns if name != SAMPLES], "published")
+    names = accepted_arguments(published, [str(name) for name in rows.columns if name != SAMPLES], "published")
     return float(published(**{name: rows.iloc[0][name] for name in names})) if len(rows) else None
 
 
@@ -159,9 +159,9 @@ def _range(
         low, high = median_range(values, others, LEVEL)
         wide = (math.isinf(low) and low < 0) or (math.isinf(high) and math.inf not in values)
         return median(values), low, high, f"{len(values)} of {runs_needed(others, LEVEL)}" if wide else ""
-    finite(values, column, "Compare medians")
+    require_finite(values, column, "Compare medians")
     if trials:
-        return *share_interval(values, trials, LEVEL, others), ""
+        return *proportion_interval(values, trials, LEVEL, others), ""
     mean = fmean(values)
     if len(values) < 2:
         return mean, -math.inf, math.inf, f"{len(values)} of 2"

@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.usercode.failures import collecting
-from gostore.usercode.parcel import Parcel
+from gostore.usercode.parcel import PickledFunction
 
 PRINTED_MAX: Final = 2_000
 """Number of characters from the end of a function's printed output that are included in a failed row's error."""
@@ -43,7 +43,7 @@ class Job:
     seed: int
 
 
-def computing(parcel: Parcel) -> Callable[[Job], Outcome]:
+def load_job_runner(parcel: PickledFunction) -> Callable[[Job], Outcome]:
     """Load the pickled sweep function, and return a callable that computes one :class:`Job` with it.
 
     Raises :class:`BadRequest` if the function cannot be loaded in this process.
@@ -55,7 +55,7 @@ def computing(parcel: Parcel) -> Callable[[Job], Outcome]:
     return lambda job: compute(function, pickle.loads(job.settings), job.seed)  # noqa: S301 - from our own parent
 
 
-class Printed(io.TextIOBase):
+class OutputTail(io.TextIOBase):
     """A text stream that captures printed output and keeps only its last ``PRINTED_MAX`` characters."""
 
     def __init__(self) -> None:
@@ -81,7 +81,7 @@ def seed_everything(seed: int) -> None:
 
 def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -> Outcome:
     """Call the swept function for one row, and return its serializable values, or its error, as an outcome."""
-    printed = Printed()
+    printed = OutputTail()
     before = sys.stdout, sys.stderr
     sys.stdout = sys.stderr = printed
     seed_everything(seed)
@@ -90,7 +90,7 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
     error = ""
     with collecting() as failures:
         try:
-            values = plain_row(function(seed=seed, **settings))
+            values = to_json_row(function(seed=seed, **settings))
         except BaseException as raised:
             # Catch SystemExit too: if the function exited the process, the following rows would be lost.
             error = describe(raised)
@@ -115,7 +115,7 @@ def describe(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}{where}"
 
 
-def plain_row(result: Any) -> dict[str, Any]:
+def to_json_row(result: Any) -> dict[str, Any]:
     """Convert a swept function's result to a dictionary of JSON-serializable column values.
 
     A single value becomes the column ``value``, and None gives no columns. Raises ``TypeError`` for unsupported values.
@@ -123,14 +123,14 @@ def plain_row(result: Any) -> dict[str, Any]:
     if result is None:
         return {}
     if not isinstance(result, dict):
-        return {"value": plain(result, "the result")}
+        return {"value": to_json_value(result, "the result")}
     for name in result:
         if not isinstance(name, str):
             raise TypeError(f"the result has the key {name!r}; columns need names (str)")
-    return {name: plain(value, name) for name, value in result.items()}
+    return {name: to_json_value(value, name) for name, value in result.items()}
 
 
-def plain(value: Any, where: str) -> Any:
+def to_json_value(value: Any, where: str) -> Any:
     """Convert a value to JSON-serializable types, including NumPy numbers and arrays.
 
     Raises ``TypeError``, which names the value as ``where``, if that is impossible.
@@ -140,12 +140,12 @@ def plain(value: Any, where: str) -> Any:
     if isinstance(value, float):
         return float(value) if math.isfinite(value) else value
     if isinstance(value, list | tuple):
-        return [plain(item, where) for item in value]
+        return [to_json_value(item, where) for item in value]
     if isinstance(value, dict) and all(isinstance(key, str) for key in value):
-        return {key: plain(item, f"{where}.{key}") for key, item in value.items()}
+        return {key: to_json_value(item, f"{where}.{key}") for key, item in value.items()}
     convert = getattr(value, "tolist", None)  # NumPy's numbers and arrays
     if convert is not None:
-        return plain(convert(), where)
+        return to_json_value(convert(), where)
     raise TypeError(
         f"{where} = {value!r:.100} is a {type(value).__name__}; return numbers, strings, booleans, None, "
         "or lists and dictionaries of them"

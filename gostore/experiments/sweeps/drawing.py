@@ -10,9 +10,9 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Final
 
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import interval, percentile_of, percentile_range, share_interval
-from gostore.experiments.sweeps.runs import finite, present, values_of
-from gostore.experiments.sweeps.styles import Pen
+from gostore.core.intervals import interval, percentile_of, percentile_range, proportion_interval
+from gostore.experiments.sweeps.runs import drop_missing, require_finite, values_of
+from gostore.experiments.sweeps.styles import SeriesStyle
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -29,7 +29,7 @@ class Curve:
     """One data series of a plot. ``runs`` maps each x position to the samples of each run at that position."""
 
     label: str | None
-    pen: Pen
+    pen: SeriesStyle
     runs: dict[float, list[Sequence[float]]]
     percentile: float | None = None
     trials: int = 0
@@ -41,13 +41,13 @@ class Curve:
 
     @property
     def places(self) -> list[float]:
-        return sorted(position for position, runs in self.runs.items() if any(map(present, runs)))
+        return sorted(position for position, runs in self.runs.items() if any(map(drop_missing, runs)))
 
     def values(self, place: float, measure: Callable[[Sequence[float]], float] = fmean) -> list[float]:
         return values_of(self.runs[place], measure)
 
     def samples(self, place: float) -> list[float]:
-        return sorted(sample for run in self.runs[place] for sample in present(run))
+        return sorted(sample for run in self.runs[place] for sample in drop_missing(run))
 
     def beside(self, place: float) -> tuple[float, float]:
         """Return the x centre and the width of this series' box or bar at the x position ``place``."""
@@ -88,8 +88,8 @@ def _estimate(group: Curve, position: float, column: str) -> tuple[float, float,
     if group.percentile is not None:
         middle, low, high = _percentile(group, position, column, group.percentile)
     else:
-        values = finite(group.values(position), column, "Draw a percentile, kind='distribution' or kind='cdf'")
-        middle, low, high = share_interval(values, group.trials) if group.trials else _around(*interval(values))
+        values = require_finite(group.values(position), column, "Draw a percentile, kind='distribution' or kind='cdf'")
+        middle, low, high = proportion_interval(values, group.trials) if group.trials else _around(*interval(values))
     if not (math.isfinite(low) and math.isfinite(high)):
         group.open_ends += 1
         return middle, 0.0, 0.0
@@ -106,12 +106,12 @@ def _percentile(group: Curve, position: float, column: str, percent: float) -> t
     If runs have several samples, this is the mean of the per-run percentiles. Otherwise it is the percentile over all
     runs.
     """
-    if any(len(present(run)) > 1 for run in group.runs[position]):
+    if any(len(drop_missing(run)) > 1 for run in group.runs[position]):
         values = group.values(position, lambda samples: percentile_of(samples, percent))
-        return _around(*interval(finite(values, column, "Draw a lower percentile or kind='cdf'")))
+        return _around(*interval(require_finite(values, column, "Draw a lower percentile or kind='cdf'")))
     values = group.values(position)
     middle = percentile_of(values, percent)
-    finite([middle], column, "Draw a lower percentile or kind='cdf'")
+    require_finite([middle], column, "Draw a lower percentile or kind='cdf'")
     return middle, *percentile_range(values, percent)
 
 
@@ -134,7 +134,7 @@ def draw_boxes(ax: Axes, group: Curve, column: str) -> None:
     for position in group.places:
         samples = group.samples(position)
         low, median, high = (percentile_of(samples, percent) for percent in (25, 50, 75))
-        finite([low, median, high], column, "Draw kind='cdf'")
+        require_finite([low, median, high], column, "Draw kind='cdf'")
         reach = WHISKER * (high - low)
         inside = [sample for sample in samples if low - reach <= sample <= high + reach]
         outside = [sample for sample in samples if math.isfinite(sample) and not low - reach <= sample <= high + reach]

@@ -12,10 +12,10 @@ from functools import partial
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotSupported
-from gostore.experiments.sweeps.compute import Job, Outcome, computing
+from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner
 from gostore.install import how_to_install
-from gostore.system.pool import Lost, Worker
-from gostore.usercode.parcel import Parcel
+from gostore.system.pool import LostJob, Worker
+from gostore.usercode.parcel import PickledFunction
 
 TASKS_EACH: Final = 8
 """Target number of dask tasks per cluster thread: few enough for low overhead, enough for an even load."""
@@ -25,7 +25,9 @@ JOBS_MAX: Final = 100
 _mine = threading.local()
 
 
-def compute_batch(parcel: Parcel, jobs: Sequence[Job], timeout_s: float | None) -> list[tuple[Job, Outcome | Lost]]:
+def compute_batch(
+    parcel: PickledFunction, jobs: Sequence[Job], timeout_s: float | None
+) -> list[tuple[Job, Outcome | LostJob]]:
     """Compute a batch of jobs in a thread of a dask worker, and return each job with its outcome.
 
     The thread keeps its worker process for the next batch of the same sweep.
@@ -33,16 +35,16 @@ def compute_batch(parcel: Parcel, jobs: Sequence[Job], timeout_s: float | None) 
     if getattr(_mine, "parcel", None) != parcel:
         if hasattr(_mine, "worker"):
             _mine.worker.stop()
-        _mine.parcel, _mine.worker = parcel, Worker(partial(computing, parcel))
-    outcomes: list[tuple[Job, Outcome | Lost]] = []
+        _mine.parcel, _mine.worker = parcel, Worker(partial(load_job_runner, parcel))
+    outcomes: list[tuple[Job, Outcome | LostJob]] = []
     while len(outcomes) < len(jobs):
         outcomes += _mine.worker.run(jobs[len(outcomes) :], timeout_s)
     return outcomes
 
 
-def run_elsewhere(
-    client: Any, parcel: Parcel, jobs: Sequence[Job], timeout_s: float | None
-) -> Iterator[tuple[Job, Outcome | Lost]]:
+def run_on_dask(
+    client: Any, parcel: PickledFunction, jobs: Sequence[Job], timeout_s: float | None
+) -> Iterator[tuple[Job, Outcome | LostJob]]:
     """Run ``jobs`` on the dask ``client``, and yield ``(job, outcome)`` pairs as they complete.
 
     The pairs are the same as those of a local :class:`~gostore.system.pool.Pool`.
@@ -65,7 +67,7 @@ def run_elsewhere(
             if error is None:
                 yield from future.result()
             else:
-                lost = Lost(f"the dask cluster lost this row: {error!r:.200}", 0.0)
+                lost = LostJob(f"the dask cluster lost this row: {error!r:.200}", 0.0)
                 yield from ((job, lost) for job in batch_by_key[future.key])
     finally:
         client.cancel(futures)

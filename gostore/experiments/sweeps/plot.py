@@ -10,13 +10,27 @@ import textwrap
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.arguments import names_taken
+from gostore.core.arguments import accepted_arguments
 from gostore.core.errors import BadRequest
 from gostore.core.intervals import percentile_name
 from gostore.experiments.sweeps.columns import is_number, label_of, name_of, setting_of
 from gostore.experiments.sweeps.drawing import DRAW, Curve, check_percentiles
-from gostore.experiments.sweeps.runs import SAMPLES, check_columns, hashable, left_out, present, runs_of, shares_of
-from gostore.experiments.sweeps.styles import COLUMN, PAGE, Look, ink_of, pen_of
+from gostore.experiments.sweeps.runs import (
+    SAMPLES,
+    check_columns,
+    count_proportion_trials,
+    drop_missing,
+    find_varying_settings,
+    hashable,
+    runs_of,
+)
+from gostore.experiments.sweeps.styles import (
+    COLUMN,
+    PAGE,
+    PlotDimensions,
+    choose_foreground_colors,
+    choose_series_style,
+)
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -84,13 +98,13 @@ def plot(
     rows, omitted = runs_of(table, value)
     if omitted.without == len(rows):
         raise BadRequest(f"nothing to draw: no row has a value of {value}" + "".join(f"; {w}" for w in omitted.words()))
-    unnamed = left_out(rows, named if kind == "cdf" else [x, *named])
+    unnamed = find_varying_settings(rows, named if kind == "cdf" else [x, *named])
     look = COLUMN if width == "column" else PAGE
     ax = ax if ax is not None else _new_axes(look)
     side_by_side = kind in ("box", "bar")
     to_position = float if kind == "cdf" else _places(ax, rows[x], named=side_by_side)
     groups = _groups(rows, [*named, *unnamed], unnamed)
-    trials = shares_of(value, rows) if kind in ("mean", "bar") and percentile is None else 0
+    trials = count_proportion_trials(value, rows) if kind in ("mean", "bar") and percentile is None else 0
     drawn: list[Curve] = []
     lines: dict[tuple[Any, ...], Curve] = {}
     for group_key, group in groups:
@@ -102,7 +116,7 @@ def plot(
             for position, samples in zip(positions, group[SAMPLES], strict=True):
                 runs.setdefault(position, []).append(samples)
             number = len(drawn)
-            line = Curve(", ".join(labels) or None, pen_of(number, ax, look), runs, percent, trials,
+            line = Curve(", ".join(labels) or None, choose_series_style(number, ax, look), runs, percent, trials,
                          (number, len(groups) * len(percentiles)) if side_by_side else (0, 1))  # fmt: skip
             DRAW[kind](ax, line, value)
             drawn.append(line)
@@ -154,13 +168,13 @@ def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tu
     return groups
 
 
-def _new_axes(look: Look) -> Axes:
+def _new_axes(look: PlotDimensions) -> Axes:
     import matplotlib.pyplot as plt
 
-    from gostore.viz.axes import SavedAxes, SavedFigure
+    from gostore.viz.axes import ReproducibleFigure, SavableAxes
 
-    figure = plt.figure(figsize=(look.width, look.height), layout="constrained", FigureClass=SavedFigure)
-    return figure.add_subplot(axes_class=SavedAxes)
+    figure = plt.figure(figsize=(look.width, look.height), layout="constrained", FigureClass=ReproducibleFigure)
+    return figure.add_subplot(axes_class=SavableAxes)
 
 
 def _places(ax: Axes, values: Any, *, named: bool) -> Callable[[Any], float]:
@@ -182,10 +196,10 @@ def _theory(
     by: list[str], line: Curve, *, cdf: bool,
 ) -> None:  # fmt: skip
     """Draw the theoretical curve as a dashed line, in a shade of the series' colour if it depends on the series."""
-    names = names_taken(theory, [str(name) for name in rows.columns if name != SAMPLES], "theory")
+    names = accepted_arguments(theory, [str(name) for name in rows.columns if name != SAMPLES], "theory")
     points: dict[float, float] = {}
     if cdf:
-        sample_values = sorted({sample for samples in rows[SAMPLES] for sample in present(samples)})
+        sample_values = sorted({sample for samples in rows[SAMPLES] for sample in drop_missing(samples)})
         first = rows.iloc[0]
         for value in sample_values[:: len(sample_values) // POINTS_MAX + 1]:
             points[value] = theory(**{name: value if name == x else first[name] for name in names})
@@ -199,13 +213,13 @@ def _theory(
         curve = [point for position, value in curve for point in line.level(position, value)]
     ax.plot(
         *zip(*curve, strict=True), "--", lw=line.pen.look.line * 0.7, zorder=5,
-        color=line.pen.theory if per_series else ink_of(ax)[0], label=None if in_legend else "theory",
+        color=line.pen.theory if per_series else choose_foreground_colors(ax)[0], label=None if in_legend else "theory",
     )  # fmt: skip
 
 
 def _published(
     ax: Axes, published: Mapping[Any, float | str], places: Callable[[Any], float],
-    lines: Mapping[tuple[Any, ...], Curve], look: Look,
+    lines: Mapping[tuple[Any, ...], Curve], look: PlotDimensions,
 ) -> None:  # fmt: skip
     """Draw each published value as a cross, outlined in the background colour so that it stands out."""
     for number, (key, published_value) in enumerate(published.items()):
@@ -215,7 +229,7 @@ def _published(
             at = places(value)
         except (ValueError, TypeError):
             raise BadRequest(f"published: {value!r} is not a value on the x axis") from None
-        color = ink_of(ax)[0]
+        color = choose_foreground_colors(ax)[0]
         if line is not None and series_key:
             at, color = line.beside(at)[0], line.pen.theory
         style: dict[str, Any] = {"ls": "", "zorder": 9, "marker": "x", "ms": 1.25 * look.marker}
@@ -225,7 +239,7 @@ def _published(
         )
 
 
-def _finish(ax: Axes, x: str, y: str | None, rows: pd.DataFrame, look: Look, *, many: bool) -> None:
+def _finish(ax: Axes, x: str, y: str | None, rows: pd.DataFrame, look: PlotDimensions, *, many: bool) -> None:
     """Set the axis labels, ticks and grid. ``many`` means that runs have several samples each."""
     from matplotlib.ticker import AutoLocator, MaxNLocator
 
@@ -251,11 +265,13 @@ def _method(kind: str, percentiles: list[float | None], rows: pd.DataFrame) -> s
 def _counts(drawn: list[Curve], kind: str) -> str:
     """Return the caption's sample size text: the runs per point and, if there are several, the samples per run."""
     runs = [
-        len(each) if kind == "cdf" else sum(map(bool, map(present, each)))
+        len(each) if kind == "cdf" else sum(map(bool, map(drop_missing, each)))
         for line in drawn
         for each in line.runs.values()
     ]
-    samples = [len(values) for line in drawn for each in line.runs.values() for run in each if (values := present(run))]
+    samples = [
+        len(values) for line in drawn for each in line.runs.values() for run in each if (values := drop_missing(run))
+    ]
     text = f"n = {_range([count for count in runs if count])}"
     return text if max(samples) == 1 else f"{text} runs with {_range(samples)} samples each"
 
@@ -264,16 +280,18 @@ def _range(counts: list[int]) -> str:
     return f"{min(counts)}" if min(counts) == max(counts) else f"{min(counts)} to {max(counts)}"
 
 
-def _caption(ax: Axes, words: list[str], look: Look, interrupted: list[str]) -> None:
+def _caption(ax: Axes, words: list[str], look: PlotDimensions, interrupted: list[str]) -> None:
     caption = ", ".join(words)
     if hasattr(ax, "caption"):
         ax.caption = f"{caption[0].upper()}{caption[1:]}."
     title = caption if look is PAGE else ", ".join(interrupted)  # in a paper, the rest goes into the figure's caption
     wide = int(look.width * 72 / (0.58 * look.tick))  # characters per line
-    ax.set_title("\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=ink_of(ax)[1])
+    ax.set_title(
+        "\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=choose_foreground_colors(ax)[1]
+    )
 
 
-def _legend(ax: Axes, look: Look) -> None:
+def _legend(ax: Axes, look: PlotDimensions) -> None:
     """Add the legend to the right of the plot, or above it for a narrow single-column plot."""
     if look is PAGE:
         ax.legend(fontsize=look.tick, frameon=False, loc="upper left", bbox_to_anchor=(1.0, 1.0))

@@ -47,7 +47,7 @@ def run_file(path: Path) -> dict[str, Any]:
     """
     begin = time.perf_counter()
     tables: list[Any] = []
-    with _in_folder(path), run.collecting(tables):
+    with _in_folder(path), run.collect_tables(tables):
         if path.suffix == ".toml":
             _run_toml(path)
         elif path.suffix == ".py":

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Self
 
-from gostore.system.watched import StatusLine, is_notebook, is_watched
+from gostore.system.watched import StatusLine, is_interactive, is_notebook
 
 
 class Progress:
@@ -15,7 +15,7 @@ class Progress:
 
     def __init__(self, total: int, done: int, *, shown: bool | None) -> None:
         self._total, self._done, self._failed = total, done, 0
-        self._shown = is_watched() if shown is None else shown
+        self._shown = is_interactive() if shown is None else shown
         self._bar: Any = None
         self._task: Any = None
         self._line: StatusLine | None = None

@@ -16,7 +16,7 @@ from typing import IO, Any, Final, Self
 
 from gostore.core.errors import BadRequest
 from gostore.experiments.resumable import Row, open_result_file, rows_in, write_rows
-from gostore.usercode.identity import FORMER_DIGITS, Source
+from gostore.usercode.identity import FORMER_DIGITS, CodeFingerprint
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
 
@@ -71,7 +71,7 @@ class Records:
         if self._file is not None:
             write_rows(self._file, rows)
 
-    def take_over(self, keys: Iterable[Key], whole: Source, rows: Iterable[Source]) -> None:
+    def take_over(self, keys: Iterable[Key], whole: CodeFingerprint, rows: Iterable[CodeFingerprint]) -> None:
         """Reuse stored rows for ``keys`` that were computed by the same code under a different source hash.
 
         ``rows`` has the source of each key. Its hash depends on whether the function ran as a script or was imported.
@@ -97,7 +97,7 @@ class Records:
                     reused.append({**row, "source": name, "text": source.text})
         self.add(reused)
 
-    def _of_another_python(self, settings: str, seed: int, source: Source) -> Row | None:
+    def _of_another_python(self, settings: str, seed: int, source: CodeFingerprint) -> Row | None:
         """Return the equivalent row from another version of Python, whose bytecode gives a different source hash.
 
         Rows are matched by the hash of their source text. Earlier releases did not store that hash; their rows match if

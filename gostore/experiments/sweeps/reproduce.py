@@ -23,7 +23,7 @@ from typing import Any
 from gostore import materials
 from gostore.core.errors import BadRequest
 from gostore.experiments.sweeps import run
-from gostore.viz.saving import checked
+from gostore.viz.saving import check_image_path
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,7 @@ def study_of(name: str) -> Study:
 
 def _check_place(output: Path) -> None:
     try:
-        checked(output).parent.mkdir(parents=True, exist_ok=True)
+        check_image_path(output).parent.mkdir(parents=True, exist_ok=True)
     except (ValueError, OSError) as error:
         raise BadRequest(str(error)) from None
 
@@ -98,7 +98,7 @@ def reproduce(study: Study, output: Path, *, trials: int | None = None, file: Pa
     with tempfile.TemporaryDirectory() as folder:
         script = Path(folder) / f"{study.name.replace('-', '_')}.py"
         script.write_text(study.program(trials=trials or study.trials, file=rows_file), encoding="utf-8")
-        with run.collecting(tables):
+        with run.collect_tables(tables):
             try:
                 namespace = runpy.run_path(str(script), run_name="__main__")
             except BadRequest:

@@ -21,22 +21,22 @@ from typing import TYPE_CHECKING, Any, Final
 import msgpack
 
 from gostore.core import replay_token
-from gostore.core.arguments import own_number
+from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.replay_token import TokenKind
 from gostore.experiments.resumable import Row
 from gostore.experiments.revision import commit
-from gostore.experiments.sweeps.compute import Job, Outcome, computing, seed_everything
+from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner, seed_everything
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.records import VERSION, Key, Records, key_of, python_of
 from gostore.experiments.sweeps.runs import NODE_FAILURES
 from gostore.experiments.sweeps.sources import source_of
 from gostore.install import how_to_install
-from gostore.system.pool import Lost, Pool
+from gostore.system.pool import LostJob, Pool
 from gostore.system.processes import processors
-from gostore.usercode.identity import FORMER_DIGITS, Source
+from gostore.usercode.identity import FORMER_DIGITS, CodeFingerprint
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.parcel import Parcel, packed, pickled
+from gostore.usercode.parcel import PickledFunction, pack_function, pickle_by_value
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -95,8 +95,8 @@ def sweep(
     column ``interrupted``. Raises :class:`BadRequest` or :class:`ConfigError` for invalid arguments.
     """
     pandas = _pandas()
-    plan = _Plan(function, settings, _seeds(own_number(seeds)))
-    jobs = own_number(jobs)
+    plan = _Plan(function, settings, _seeds(from_numpy_scalar(seeds)))
+    jobs = from_numpy_scalar(jobs)
     if jobs is not None and (not isinstance(jobs, int) or jobs < 1):
         raise ConfigError(f"jobs = {jobs!r}: expected a number of processes, 1 or more")
     with Records(file) as records:
@@ -139,13 +139,13 @@ def sweep(
 
 
 _collected: list[list[Any]] = []
-"""The lists that active :func:`collecting` blocks fill with sweep tables. Within a block, one interrupt stops all
+"""The lists that active :func:`collect_tables` blocks fill with sweep tables. Within a block, one interrupt stops all
 sweeps.
 """
 
 
 @contextlib.contextmanager
-def collecting(tables: list[Any]) -> Iterator[None]:
+def collect_tables(tables: list[Any]) -> Iterator[None]:
     """Append the table of every sweep that finishes inside this block to ``tables``."""
     _collected.append(tables)
     try:
@@ -166,8 +166,8 @@ class _Plan:
         combinations = [dict(zip(columns, values, strict=True)) for values in itertools.product(*columns.values())]
         self.whole = source_of(function, *filter(_is_code, settings.values()))
         self.name = str(getattr(function, "__qualname__", type(function).__name__))
-        self.parcel = packed(function, self.whole.used, self.whole.cells)
-        self._packed = [pickled(combination, "a setting") for combination in combinations]
+        self.parcel = pack_function(function, self.whole.used, self.whole.cells)
+        self._packed = [pickle_by_value(combination, "a setting") for combination in combinations]
         self._labels = [{name: _label(value) for name, value in combination.items()} for combination in combinations]
         self._rows = [(index, seed) for index in range(len(combinations)) for seed in seeds]
         sources = _sources(function, combinations)
@@ -204,9 +204,9 @@ class _Plan:
         }  # fmt: skip
 
 
-def _sources(function: Callable[..., Any], combinations: Iterable[Mapping[str, Any]]) -> list[Source]:
+def _sources(function: Callable[..., Any], combinations: Iterable[Mapping[str, Any]]) -> list[CodeFingerprint]:
     """Return a code fingerprint per combination of settings, covering ``function`` and any code in the settings."""
-    cache: dict[tuple[int, ...], Source] = {}
+    cache: dict[tuple[int, ...], CodeFingerprint] = {}
     codes = [list(filter(_is_code, combination.values())) for combination in combinations]
     for code in codes:
         if (key := tuple(map(id, code))) not in cache:
@@ -217,7 +217,7 @@ def _sources(function: Callable[..., Any], combinations: Iterable[Mapping[str, A
 def _gather(
     plan: _Plan,
     records: Records,
-    outcomes: Generator[tuple[Job, Outcome | Lost]],
+    outcomes: Generator[tuple[Job, Outcome | LostJob]],
     bar: Progress,
     *,
     allow_failures: bool,
@@ -232,11 +232,11 @@ def _gather(
     with bar:
         try:
             for job, result in outcomes:
-                outcome = _without_values(result) if isinstance(result, Lost) else result
+                outcome = _without_values(result) if isinstance(result, LostJob) else result
                 plan.check_names(outcome["values"])
                 if job.number < 0:
                     second_results[-1 - job.number] = outcome
-                elif isinstance(result, Lost):
+                elif isinstance(result, LostJob):
                     lost[plan.keys[job.number]] = plan.row(job.number, outcome)
                 else:
                     records.add([plan.row(job.number, outcome)])
@@ -248,7 +248,7 @@ def _gather(
     return lost, second_results, False
 
 
-def _without_values(lost: Lost) -> Outcome:
+def _without_values(lost: LostJob) -> Outcome:
     return {"values": {}, "error": lost.why, "cpu_s": round(lost.after_s, 6)}
 
 
@@ -347,7 +347,7 @@ def _columns(settings: Mapping[str, Any]) -> dict[str, list[Any]]:
         values = list(value) if _is_swept(value) else [value]
         if not values:
             raise ConfigError(f"{name} = {value!r}: expected at least one value")
-        columns[name] = list(map(own_number, values))  # use the same number types as `rerun`
+        columns[name] = list(map(from_numpy_scalar, values))  # use the same number types as `rerun`
     return columns
 
 
@@ -410,14 +410,14 @@ def _differences(again: Mapping[int, Outcome], rows: Mapping[int, Row | None]) -
 
 
 def _outcomes(
-    parcel: Parcel, jobs: Sequence[Job], processes: int | None, client: Any, timeout_s: float | None
-) -> Generator[tuple[Job, Outcome | Lost]]:
+    parcel: PickledFunction, jobs: Sequence[Job], processes: int | None, client: Any, timeout_s: float | None
+) -> Generator[tuple[Job, Outcome | LostJob]]:
     if client is not None:
-        from gostore.experiments.sweeps.elsewhere import run_elsewhere
+        from gostore.experiments.sweeps.elsewhere import run_on_dask
 
-        yield from run_elsewhere(client, parcel, jobs, timeout_s)
+        yield from run_on_dask(client, parcel, jobs, timeout_s)
     else:
-        with Pool(partial(computing, parcel), jobs, processes or processors(), timeout_s) as pool:
+        with Pool(partial(load_job_runner, parcel), jobs, processes or processors(), timeout_s) as pool:
             yield from pool
 
 

@@ -15,8 +15,8 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import trials_each
-from gostore.experiments.sweeps.columns import is_share
+from gostore.core.intervals import infer_trials
+from gostore.experiments.sweeps.columns import is_proportion
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -32,7 +32,7 @@ NODE_FAILURES: Final = "node_failures"
 
 
 @dataclass(slots=True)
-class Left:
+class OmittedRuns:
     """Counts of the runs and samples that a plot or comparison omits, with other caveats for its caption."""
 
     failed: int = 0
@@ -68,7 +68,7 @@ def check_columns(table: pd.DataFrame, names: Iterable[str]) -> None:
             raise BadRequest(f"the table has no column {name!r}; it has {', '.join(map(str, table.columns))}")
 
 
-def runs_of(table: pd.DataFrame, value: str) -> tuple[pd.DataFrame, Left]:
+def runs_of(table: pd.DataFrame, value: str) -> tuple[pd.DataFrame, OmittedRuns]:
     """Return a table with one row per successful run, and the counts of the omitted data.
 
     The added column :data:`SAMPLES` holds each run's samples of the column ``value``.
@@ -86,7 +86,7 @@ def runs_of(table: pd.DataFrame, value: str) -> tuple[pd.DataFrame, Left]:
         for name, run_values in zip(names, samples, strict=True):
             joined.setdefault(name, []).extend(run_values)
         runs = runs[~names.duplicated().to_numpy()].assign(**{SAMPLES: list(joined.values())})
-    omitted = Left(len(errors) - timed_out, timed_out, runs=len(runs), more=_doubts(table, good))
+    omitted = OmittedRuns(len(errors) - timed_out, timed_out, runs=len(runs), more=_doubts(table, good))
     missing = [(sum(map(math.isnan, run_values)), len(run_values)) for run_values in runs[SAMPLES]]
     omitted.without = sum(count == size for count, size in missing)
     omitted.samples = sum(count for count, size in missing if count < size)
@@ -133,7 +133,7 @@ def settings_of(table: pd.DataFrame) -> list[str]:
     return _before_seed(table) if {"seed", "token"} <= {*table.columns} else []
 
 
-def left_out(rows: pd.DataFrame, chosen: Sequence[str]) -> list[str]:
+def find_varying_settings(rows: pd.DataFrame, chosen: Sequence[str]) -> list[str]:
     """Return the swept settings that still vary when the ``chosen`` columns are fixed. Their runs must not be mixed."""
     varying = []
     for name in settings_of(rows):
@@ -155,7 +155,7 @@ def _doubts(table: pd.DataFrame, good: pd.DataFrame) -> list[str]:
     return caveats + [f"interrupted {interruption}" for interruption in interruptions if isinstance(interruption, str)]
 
 
-def finite(values: Sequence[float], column: str, instead: str) -> Sequence[float]:
+def require_finite(values: Sequence[float], column: str, instead: str) -> Sequence[float]:
     """Return ``values``, or raise :class:`BadRequest` with the advice ``instead`` if any is infinite (no mean)."""
     if count := sum(map(math.isinf, values)):
         raise BadRequest(
@@ -165,25 +165,25 @@ def finite(values: Sequence[float], column: str, instead: str) -> Sequence[float
     return values
 
 
-def present(samples: Iterable[float]) -> list[float]:
+def drop_missing(samples: Iterable[float]) -> list[float]:
     """Return the samples that are not missing (NaN)."""
     return [sample for sample in samples if not math.isnan(sample)]
 
 
 def values_of(runs: Iterable[Sequence[float]], measure: Callable[[Sequence[float]], float]) -> list[float]:
     """Reduce each run to one value: its only sample, or ``measure`` of its samples. Skip runs without any."""
-    valid_runs = [samples for each in runs if (samples := present(each))]
+    valid_runs = [samples for each in runs if (samples := drop_missing(each))]
     return [samples[0] if len(samples) == 1 else measure(samples) for samples in valid_runs]
 
 
-def shares_of(column: str, rows: pd.DataFrame) -> int:
+def count_proportion_trials(column: str, rows: pd.DataFrame) -> int:
     """Return the minimum number of trials behind each run's value if the column holds proportions, otherwise 0."""
     import pandas
 
     raw = rows[column].dropna()
     values = pandas.Series(values_of(rows[SAMPLES], fmean), dtype=float)
     truths = not raw.empty and all(type(value).__name__ in ("bool", "bool_") for value in raw)
-    return trials_each(values) if truths or (len(values) and is_share(column, values)) else 0
+    return infer_trials(values) if truths or (len(values) and is_proportion(column, values)) else 0
 
 
 def hashable(value: Any) -> Any:

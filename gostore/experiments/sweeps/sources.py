@@ -8,24 +8,24 @@ from types import ModuleType
 from typing import Any
 
 from gostore.usercode.assigned import assigned_by_program, assigned_in_module
-from gostore.usercode.compare import given_in, value_of
-from gostore.usercode.identity import Source
+from gostore.usercode.compare import assignments_in, value_of
+from gostore.usercode.identity import CodeFingerprint
 from gostore.usercode.module_origin import is_own
 from gostore.usercode.plain import NOTHING
 from gostore.usercode.texts import module_text, texts_of_file
 
 
-def source_of(function: Callable[..., Any], *more: object) -> Source:
+def source_of(function: Callable[..., Any], *more: object) -> CodeFingerprint:
     """Return the fingerprint of all code that ``function`` and ``more`` use.
 
     It describes the modules as they are in this process, which is also how the sweep's workers see them. Their files
     may differ, for example after ``settings.SIZE = 3`` or after an edit without a reload.
     """
-    source = Source(function, *more)
+    source = CodeFingerprint(function, *more)
     modules = [thing for thing in source.used if isinstance(thing, ModuleType) and is_own(thing.__name__)]
     named = assigned_by_program() if modules else set()
     changed = {module.__name__: changes for module in modules if (changes := _changed(module, named))}
-    return Source(function, *more, changed) if changed else source
+    return CodeFingerprint(function, *more, changed) if changed else source
 
 
 def _changed(module: ModuleType, named: Collection[str]) -> dict[str, Any]:
@@ -37,7 +37,7 @@ def _changed(module: ModuleType, named: Collection[str]) -> dict[str, Any]:
     if known is None:
         return {}
     text, changes = known
-    assignments = given_in(ast.parse(text).body)
+    assignments = assignments_in(ast.parse(text).body)
     written = {name for name, expression in assignments.items() if value_of(expression, vars(module)) is not NOTHING}
     computed = {path: value for path, value in assigned_in_module(module, named).items() if path not in written}
     edited = {} if text == next(texts_of_file(str(module.__file__)), text) else {"": text}  # edited but not reloaded

@@ -18,7 +18,7 @@ STROKES: Final[tuple[Any, ...]] = ("-", "-.", ":", (0, (6, 1, 1, 1, 1, 1)))
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class PlotDimensions:
     """The dimensions of a plot: ``width`` and ``height`` in inches, and font, line and marker sizes in points."""
 
     width: float
@@ -30,15 +30,15 @@ class Look:
     cap: float
 
 
-PAGE: Final = Look(7.0, 4.2, label=12, tick=11, line=1.8, marker=6, cap=4)
-COLUMN: Final = Look(3.33, 2.3, label=8, tick=7, line=1.1, marker=3.5, cap=2)
+PAGE: Final = PlotDimensions(7.0, 4.2, label=12, tick=11, line=1.8, marker=6, cap=4)
+COLUMN: Final = PlotDimensions(3.33, 2.3, label=8, tick=7, line=1.1, marker=3.5, cap=2)
 """The plot size for one column of a two-column paper. Unscaled, its fonts have the 7 to 8 points that publishers ask
 for.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class Pen:
+class SeriesStyle:
     """The colour, marker and stroke of one line in a plot. Colour and marker together are unique among 49 lines."""
 
     color: str
@@ -46,7 +46,7 @@ class Pen:
     stroke: Any
     hollow: bool
     paper: str
-    look: Look
+    look: PlotDimensions
 
     @property
     def line(self) -> dict[str, Any]:
@@ -64,7 +64,7 @@ class Pen:
         return "#" + "".join(f"{(part + 255) // 2 if is_dark(self.paper) else part // 2:02x}" for part in parts)
 
 
-def pen_of(number: int, ax: Axes, look: Look) -> Pen:
+def choose_series_style(number: int, ax: Axes, look: PlotDimensions) -> SeriesStyle:
     """Return the style for the line with the zero-based index ``number``, adapted to the background of ``ax``."""
     from matplotlib.colors import to_hex
 
@@ -73,7 +73,7 @@ def pen_of(number: int, ax: Axes, look: Look) -> Pen:
     if color == "#000000" and is_dark(paper):
         color = "#ffffff"
     marker = MARKERS[(number + turn) % len(MARKERS)]
-    return Pen(color, marker, STROKES[turn % len(STROKES)], turn % 2 == 1, paper, look)
+    return SeriesStyle(color, marker, STROKES[turn % len(STROKES)], turn % 2 == 1, paper, look)
 
 
 def is_dark(paper: str) -> bool:
@@ -81,7 +81,7 @@ def is_dark(paper: str) -> bool:
     return 0.3 * red + 0.59 * green + 0.11 * blue < 128
 
 
-def ink_of(ax: Axes) -> tuple[str, str]:
+def choose_foreground_colors(ax: Axes) -> tuple[str, str]:
     """Return the primary and the muted foreground colour for the background of ``ax``."""
     from matplotlib.colors import to_hex
 

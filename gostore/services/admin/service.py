@@ -38,7 +38,7 @@ class Membership(Protocol):
     async def set_placement(self, policy: PolicySource | None) -> int: ...
 
 
-class Part(Protocol):
+class StatusSource(Protocol):
     """The interface of the ``db`` and ``fs`` services that the admin service uses.
 
     ``status`` returns the service's own metrics and ``unsettled``, a list of reasons why it is not yet stable.
@@ -48,7 +48,7 @@ class Part(Protocol):
     def statistics(self) -> dict[str, Any]: ...
 
 
-class Database(Part, Protocol):
+class Database(StatusSource, Protocol):
     """The interface of the ``db`` service that the admin service uses.
 
     ``counters`` returns only the statistics that are cheap to read, including ``commits`` and ``conflicts``.
@@ -70,7 +70,7 @@ class Consensus(Protocol):
     def described(self) -> list[dict[str, Any]]: ...
 
 
-class Figures(Protocol):
+class StatisticsSource(Protocol):
     """The interface of any other node component whose statistics the admin service reports."""
 
     def statistics(self) -> dict[str, Any]: ...
@@ -91,10 +91,10 @@ class AdminService(ControlService):
         *,
         membership: Membership,
         db: Database,
-        fs: Part,
+        fs: StatusSource,
         locator: Locator,
         consensus: Consensus,
-        figures: dict[str, Figures],
+        figures: dict[str, StatisticsSource],
         stop: Callable[[], None],
     ) -> None:
         super().__init__(env, endpoint, stop)

@@ -5,8 +5,8 @@ SWIM failure detector (:mod:`gostore.services.cls.swim`), the rules for membersh
 (:mod:`gostore.services.cls.masters`), and their dissemination (:mod:`gostore.services.cls.gossip`).
 """
 
-from gostore.services.cls.admission import Patience
+from gostore.services.cls.admission import JoinTimeouts
 from gostore.services.cls.history import next_incarnation
-from gostore.services.cls.service import ClsService
+from gostore.services.cls.service import MembershipService
 
-__all__ = ["ClsService", "Patience", "next_incarnation"]
+__all__ = ["JoinTimeouts", "MembershipService", "next_incarnation"]

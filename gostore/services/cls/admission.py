@@ -39,15 +39,15 @@ from gostore.core.errors import (
     Unavailable,
     Unreachable,
 )
-from gostore.services.cls.masters import Depart, Join
-from gostore.services.cls.state import State
+from gostore.services.cls.masters import DepartureRequest, JoinRequest
+from gostore.services.cls.state import MembershipState
 
 ASKED_MAX: Final = 64
 """The maximum members contacted in one round of join requests: always the masters, then a random choice of others."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Patience:
+class JoinTimeouts:
     """Timeouts and retry delays for joining a cluster, in seconds."""
 
     first_s: float = 0.25
@@ -60,7 +60,7 @@ class Patience:
     """The time after which a node that has never been a member stops trying to join."""
 
 
-class Admission:
+class JoinProcedure:
     """The procedure by which one node bootstraps, joins or rejoins its cluster.
 
     The callback ``adopt`` installs a view received from the named node. ``rise`` increases this node's incarnation
@@ -70,8 +70,8 @@ class Admission:
 
     def __init__(
         self,
-        state: State,
-        patience: Patience,
+        state: MembershipState,
+        patience: JoinTimeouts,
         *,
         adopt: Callable[[View, str], None],
         rise: Callable[[int], None],
@@ -252,7 +252,7 @@ class Admission:
         return error
 
 
-def replaced(known: Member | None, join: Join) -> Depart | None:
+def plan_replacement(known: Member | None, join: JoinRequest) -> DepartureRequest | None:
     """Return the removal that must be committed before a node joins under a known name with a new data directory.
 
     The votes and log entries of the old member were lost with its directory, so the joining node is a different member
@@ -274,7 +274,7 @@ def replaced(known: Member | None, join: Join) -> Depart | None:
             f"was lost, start {join.name} again with an empty data directory; if it runs, choose another name",
             incarnation=known.incarnation, address=known.address.to_wire(), live=known.live,
         )  # fmt: skip
-    return Depart(join.name, known.incarnation, NodeState.LEFT)
+    return DepartureRequest(join.name, known.incarnation, NodeState.LEFT)
 
 
 def all_offline(view: View) -> View:

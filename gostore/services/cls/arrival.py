@@ -50,7 +50,7 @@ ALIVE: Final = ("joining", "connecting", "online", "disconnecting", "leaving")
 INQUIRY: Final = "inquiry-"
 
 
-class Arrival(NamedTuple):
+class FirstStartResult(NamedTuple):
     """The result of the inquiry that a node with an empty data directory makes before it joins.
 
     The node must start with an incarnation greater than ``above``. ``contacts`` holds the HOST:PORT of members to join
@@ -61,7 +61,7 @@ class Arrival(NamedTuple):
     contacts: tuple[str, ...]
 
 
-async def arrive(env: Env, config: NodeConfig) -> Arrival:
+async def discover_cluster(env: Env, config: NodeConfig) -> FirstStartResult:
     """Find out whether a cluster already knows this node's name, and return its minimum incarnation and contacts.
 
     Takes at most ``config.cls.arrival_s``, and one round trip if a node replies. Raises :class:`AlreadyExists` if
@@ -84,7 +84,7 @@ def _others(env: Env, config: NodeConfig) -> list[Address]:
 
 async def _ask_contacts(
     env: Env, config: NodeConfig, contacts: list[Address], asker: Endpoint, deadline_s: float
-) -> Arrival:
+) -> FirstStartResult:
     heard = False
     while True:
         for contact in contacts:
@@ -97,13 +97,13 @@ async def _ask_contacts(
             else:
                 heard = True
                 if status["epoch"]:
-                    return Arrival(await _incarnation_floor(env, config, asker, status), config.join)
+                    return FirstStartResult(await _incarnation_floor(env, config, asker, status), config.join)
         if asyncio.get_running_loop().time() >= deadline_s:
-            return Arrival(0 if heard else _by_clock(env), config.join)
+            return FirstStartResult(0 if heard else _by_clock(env), config.join)
         await asyncio.sleep(PAUSE_S)
 
 
-async def _listen(env: Env, config: NodeConfig, asker: Endpoint, deadline_s: float) -> Arrival:
+async def _listen(env: Env, config: NodeConfig, asker: Endpoint, deadline_s: float) -> FirstStartResult:
     async with _open(env, config, env.name) as listener:
         while asyncio.get_running_loop().time() < deadline_s:
             await asyncio.sleep(PAUSE_S)
@@ -117,8 +117,8 @@ async def _listen(env: Env, config: NodeConfig, asker: Endpoint, deadline_s: flo
                 if env.name in status["members"]:
                     above = await _incarnation_floor(env, config, asker, status)
                     contacts = _addresses(member for other, member in status["members"].items() if other != env.name)
-                    return Arrival(above, contacts)
-    return Arrival(1, ())  # The listener has used this node's name with incarnation 1.
+                    return FirstStartResult(above, contacts)
+    return FirstStartResult(1, ())  # The listener has used this node's name with incarnation 1.
 
 
 async def _status(asker: Endpoint, at: Address) -> Mapping[str, Any]:
@@ -167,7 +167,7 @@ def _addresses(members: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
     return tuple(addresses)
 
 
-class _Nobody:
+class _EmptyResolver:
     """A resolver that knows no addresses, for the temporary endpoints."""
 
     def address(self, name: str) -> Address | None:
@@ -187,7 +187,7 @@ async def _open(env: Env, config: NodeConfig, name: str) -> AsyncIterator[Endpoi
         own.sockets = {kind: env.sockets[kind].dup() for kind in ("tcp", "udp") if kind in env.sockets}
     endpoint = Endpoint(
         own, cluster=config.cluster, secret=config.secret, host=config.host, tcp_port=ports[0], udp_port=ports[1],
-        incarnation=1, resolver=_Nobody(), config=config.comm,
+        incarnation=1, resolver=_EmptyResolver(), config=config.comm,
     )  # fmt: skip
     await endpoint.start()
     try:

@@ -13,7 +13,7 @@ from gostore.services.cls import gossip, swim
 from gostore.services.cls.gossip import Gossip, Item
 from gostore.services.cls.history import INCARNATIONS_LEFT_MIN, reserve_incarnations
 from gostore.services.cls.masters import NodeEvent
-from gostore.services.cls.state import State
+from gostore.services.cls.state import MembershipState
 from gostore.services.cls.swim import Message, Rumour
 
 SOUGHT_MAX: Final = 64
@@ -42,7 +42,7 @@ def from_wire(wire: Any) -> Item[NodeEvent]:
     raise ValueError(f"not a gossiped event: {wire!r:.200}")
 
 
-class Detection:
+class DetectorDriver:
     """Runs one node's failure detector and gossip: feeds them messages and timer ticks, and performs their effects.
 
     The callback ``wake_leader`` is called when a member is found dead or a suspicion is cleared. ``pull`` fetches the
@@ -51,7 +51,7 @@ class Detection:
 
     def __init__(
         self,
-        state: State,
+        state: MembershipState,
         *,
         wake_leader: Callable[[], None],
         pull: Callable[[str], None],
@@ -116,9 +116,9 @@ class Detection:
             live = [name for name, member in state.view.members.items() if member.live and name != state.name]
             for effect in self.gossip.tick(live, now_s):
                 match effect:
-                    case gossip.Tell(to, items):
+                    case gossip.SendGossip(to, items):
                         self._cast(to, "event", [to_wire(item) for item in items])
-                    case gossip.Pull(source):
+                    case gossip.PullView(source):
                         self._pull(source)
         self.arm()
 
@@ -195,19 +195,19 @@ class Detection:
                     if message.kind == swim.PING:
                         self._pinged.setdefault(to, (message.seq, state.now_s()))
                     self._cast(to, message.kind, message.seq, state.view.epoch, rumours, *target)
-                case swim.Suspected(name, incarnation, first_hand):
+                case swim.MemberSuspected(name, incarnation, first_hand):
                     events.publish("suspect", member=name, incarnation=incarnation)
                     state.look_for_leaders(name)
                     master = state.acting_master()
                     if first_hand and master is not None and master not in (state.name, name):
                         self._cast(master, "report", name, incarnation)
-                case swim.Cleared(name, incarnation):
+                case swim.MemberCleared(name, incarnation):
                     events.publish("refute", member=name, incarnation=incarnation)
                     self._wake_leader()  # The member may be a master that can now vote.
-                case swim.Refuted(incarnation):
+                case swim.MemberRefuted(incarnation):
                     events.publish("refute", member=state.name, incarnation=incarnation)
                     self._extend_incarnations()
-                case swim.Died(name):
+                case swim.MemberDied(name):
                     # Wake the groups again: one that it leads may have become quiescent since the suspicion.
                     state.look_for_leaders(name)
                     self._wake_leader()

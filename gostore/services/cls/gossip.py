@@ -43,7 +43,7 @@ PATH_MAX: Final = 32
 """The maximum node names recorded in an item's path; the first hops are kept. A path has about log(members) hops."""
 
 
-class Numbered(Protocol):
+class ChainedEvent(Protocol):
     """The interface of a gossiped event, which turns the view (epoch - 1, previous) into the view (epoch, digest)."""
 
     @property
@@ -54,7 +54,7 @@ class Numbered(Protocol):
     def digest(self) -> int: ...
 
 
-E = TypeVar("E", bound=Numbered)
+E = TypeVar("E", bound=ChainedEvent)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,7 +100,7 @@ class Item(Generic[E]):
 
 
 @dataclass(frozen=True, slots=True)
-class Deliver(Generic[E]):
+class DeliverEvent(Generic[E]):
     """The effect "apply this event now". ``path`` lists the nodes that forwarded it and ends with this member."""
 
     event: E
@@ -108,7 +108,7 @@ class Deliver(Generic[E]):
 
 
 @dataclass(frozen=True, slots=True)
-class Tell(Generic[E]):
+class SendGossip(Generic[E]):
     """The effect "send these gossip items to the member ``to``"."""
 
     to: str
@@ -116,13 +116,13 @@ class Tell(Generic[E]):
 
 
 @dataclass(frozen=True, slots=True)
-class Pull:
+class PullView:
     """The effect "fetch the whole view from ``source``", whose view is newer than this member's."""
 
     source: str
 
 
-class _Queued(Generic[E]):
+class _QueuedItem(Generic[E]):
     """An item that is being gossiped, with the number of transmissions ``left``."""
 
     __slots__ = ("item", "left")
@@ -141,7 +141,7 @@ class Gossip(Generic[E]):
         self._rng = rng
         self._seen: OrderedDict[int, None] = OrderedDict()
         self._held: dict[int, tuple[Item[E], str]] = {}
-        self._queue: dict[int, _Queued[E]] = {}
+        self._queue: dict[int, _QueuedItem[E]] = {}
         self._turn: list[str] = []
         self._tell_s = math.inf
         self._told_s = -math.inf
@@ -162,9 +162,9 @@ class Gossip(Generic[E]):
 
     def receive(
         self, source: str, items: Sequence[Item[E]], version: Version, members: int, now_s: float
-    ) -> list[Deliver[E] | Pull]:
+    ) -> list[DeliverEvent[E] | PullView]:
         """Process items from ``source``, given the local view's ``version``. Deliveries come in epoch order."""
-        effects: list[Deliver[E] | Pull] = []
+        effects: list[DeliverEvent[E] | PullView] = []
         for item in sorted(items, key=lambda item: item.event.epoch):
             event = item.event
             if not self._is_new(event.epoch):
@@ -187,9 +187,9 @@ class Gossip(Generic[E]):
                 self._pull_s = now_s + self.tunables.patience_s
             self._behind = (theirs, source)
 
-    def adopted(self, version: Version, members: int, now_s: float) -> list[Deliver[E] | Pull]:
+    def adopted(self, version: Version, members: int, now_s: float) -> list[DeliverEvent[E] | PullView]:
         """Deliver the buffered events that follow ``version``, after the node has installed a whole view."""
-        effects: list[Deliver[E] | Pull] = []
+        effects: list[DeliverEvent[E] | PullView] = []
         self._release(version, members, now_s, effects)
         return effects
 
@@ -198,13 +198,13 @@ class Gossip(Generic[E]):
         """The time at which to call :meth:`tick` next, or infinity if there is nothing to do."""
         return min(self._tell_s, self._pull_s)
 
-    def tick(self, peers: Sequence[str], now_s: float) -> list[Tell[E] | Pull]:
+    def tick(self, peers: Sequence[str], now_s: float) -> list[SendGossip[E] | PullView]:
         """Return the gossip messages and the pull that are due. ``peers`` lists the other live members."""
-        effects: list[Tell[E] | Pull] = []
+        effects: list[SendGossip[E] | PullView] = []
         if self._pull_s <= now_s:
             self._pull_s = math.inf
             if self._behind is not None:
-                effects.append(Pull(self._behind[1]))
+                effects.append(PullView(self._behind[1]))
                 self.counts["pulls"] += 1
                 self._behind = None
         if self._tell_s <= now_s:
@@ -229,22 +229,22 @@ class Gossip(Generic[E]):
             self._seen.pop(dropped.epoch, None)
         self.heard(source, item.event.epoch, 0, now_s)
 
-    def _reject_and_pull(self, event: E, source: str) -> Pull:
+    def _reject_and_pull(self, event: E, source: str) -> PullView:
         """Discard an event that does not continue the local view, and pull the whole view. The event may come again."""
         self.counts["unfit"] += 1
         self._seen.pop(event.epoch, None)
         self._behind = None
-        return Pull(source)
+        return PullView(source)
 
-    def _deliver(self, item: Item[E], members: int, now_s: float, effects: list[Deliver[E] | Pull]) -> Version:
+    def _deliver(self, item: Item[E], members: int, now_s: float, effects: list[DeliverEvent[E] | PullView]) -> Version:
         event = item.event
         self.counts["delivered"] += 1
         passed_on = Item(event, (*item.path[: PATH_MAX - 1], self.name))
-        effects.append(Deliver(event, passed_on.path))
+        effects.append(DeliverEvent(event, passed_on.path))
         self._enqueue(passed_on, members, now_s)
         return event.epoch, event.digest
 
-    def _release(self, version: Version, members: int, now_s: float, effects: list[Deliver[E] | Pull]) -> None:
+    def _release(self, version: Version, members: int, now_s: float, effects: list[DeliverEvent[E] | PullView]) -> None:
         """Deliver the buffered events that now follow ``version``, and discard those that are obsolete."""
         while (buffered := self._held.pop(version[0] + 1, None)) is not None:
             item, source = buffered
@@ -260,17 +260,17 @@ class Gossip(Generic[E]):
     def _enqueue(self, item: Item[E], members: int, now_s: float) -> None:
         if len(self._queue) >= QUEUE_MAX:
             del self._queue[next(iter(self._queue))]
-        self._queue[item.event.epoch] = _Queued(item, self.tunables.tellings(members))
+        self._queue[item.event.epoch] = _QueuedItem(item, self.tunables.tellings(members))
         self._tell_s = now_s
 
-    def _tell(self, peers: Sequence[str]) -> list[Tell[E]]:
-        effects: list[Tell[E]] = []
+    def _tell(self, peers: Sequence[str]) -> list[SendGossip[E]]:
+        effects: list[SendGossip[E]] = []
         for to in self._targets(peers):
             waiting = [q for q in self._queue.values() if to not in q.item.path[-2:]]
             waiting.sort(key=lambda q: q.left, reverse=True)
             chosen = waiting[: self.tunables.items_per_message_max]
             if chosen:
-                effects.append(Tell(to, tuple(q.item for q in chosen)))
+                effects.append(SendGossip(to, tuple(q.item for q in chosen)))
                 self.counts["told"] += len(chosen)
             for queued in chosen:
                 queued.left -= 1

@@ -19,7 +19,7 @@ from gostore.core.errors import Corrupt, Fenced, NotSupported, Unavailable
 from gostore.env import Env
 from gostore.services.cls.masters import NodeEvent, apply
 from gostore.storage import Wal
-from gostore.storage.advice import after_failure
+from gostore.storage.advice import advise_after_disk_error
 
 GROUP: Final = 0
 EVENT: Final = 1
@@ -65,7 +65,7 @@ async def reserve_incarnations(env: Env, used: int) -> int:
     return ceiling
 
 
-def mark_of_disk(env: Env) -> str:
+def read_disk_id(env: Env) -> str:
     """Return the disk id, which distinguishes this data directory from all others, or "" if it has none yet.
 
     The id is random, is created with the first incarnation, and never changes. Raises the same errors as
@@ -107,11 +107,11 @@ async def _write(env: Env, ceiling: int, mark: str) -> None:
         await env.disk.sync_dir("")
     except OSError as error:
         env.events.publish("disk_failed", what="incarnation", error=str(error))
-        env.fatal(f"the incarnation could not be written: {error}; {after_failure(error)}")
+        env.fatal(f"the incarnation could not be written: {error}; {advise_after_disk_error(error)}")
         raise Unavailable(f"the incarnation could not be written: {error.strerror}", definite=False) from error
 
 
-class History:
+class MembershipLog:
     """The membership events and view snapshots that one node has persisted in its write-ahead log."""
 
     def __init__(self, wal: Wal) -> None:

@@ -10,12 +10,12 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from gostore.cluster import GLOBAL_RING, View, found
+from gostore.cluster import GLOBAL_RING, View, initial_shard_members
 from gostore.comm import Call
 from gostore.core.errors import GoStoreError, NotOwner, Unavailable
 from gostore.services.cls import machine
-from gostore.services.cls.masters import Dead, Master, MembershipPlan, Request, Resize, is_complete
-from gostore.services.cls.state import State
+from gostore.services.cls.masters import DeathReport, Master, MembershipPlan, ReplicaCountRequest, Request, is_complete
+from gostore.services.cls.state import MembershipState
 
 REQUESTS_MAX: Final = 4096
 """The maximum membership requests waiting for the next event. Further requests fail as unavailable."""
@@ -48,7 +48,7 @@ but later events.
 Waiting = tuple[Request, "asyncio.Future[int]"]
 
 
-class Leader:
+class MasterLoop:
     """The part of the membership service that is active while this node leads the masters' Raft group.
 
     The callback ``vouch`` is called with a member that was found dead but answered the final probe. ``refused_itself``
@@ -56,7 +56,7 @@ class Leader:
     """
 
     def __init__(
-        self, state: State, *, vouch: Callable[[str], None], refused_itself: Callable[[GoStoreError], None]
+        self, state: MembershipState, *, vouch: Callable[[str], None], refused_itself: Callable[[GoStoreError], None]
     ) -> None:
         config = state.config.cls
         self._state = state
@@ -68,11 +68,11 @@ class Leader:
             expect_timeout_s=config.expect_timeout_s,
             masters_max=config.masters_max,
             seat_timeout_s=config.seat_timeout_s,
-            found=lambda view: found(view, state.config.db.shards),
+            found=lambda view: initial_shard_members(view, state.config.db.shards),
         )
         self._wake = asyncio.Event()
         self._requests: list[Waiting] = []
-        self._deaths: list[Dead] = []
+        self._deaths: list[DeathReport] = []
         self._alarm: asyncio.TimerHandle | None = None
         self._pause_until_s = 0.0
         self._replicas = state.config.ring.replicas
@@ -244,7 +244,7 @@ class Leader:
             task.add_done_callback(lambda _: self.wake())
         return None
 
-    def _take_deaths(self) -> list[Dead]:
+    def _take_deaths(self) -> list[DeathReport]:
         """Remove and return the deaths to declare, omitting members that have replied since the final probe."""
         dead = self._state.found_dead()
         deaths, self._deaths = self._deaths, []
@@ -261,7 +261,7 @@ class Leader:
         for name, alive in zip(dead, answers, strict=True):
             if alive:
                 self._vouch(name)
-        deaths = [Dead(name, dead[name]) for name, alive in zip(dead, answers, strict=True) if not alive]
+        deaths = [DeathReport(name, dead[name]) for name, alive in zip(dead, answers, strict=True) if not alive]
         if not deaths:
             return
         try:
@@ -317,7 +317,7 @@ class Leader:
         state.env.log.info("%s: the replication factor is now %d", state.name, self._replicas)
         future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         future.add_done_callback(lambda done: done.cancelled() or done.exception())  # Nothing awaits this future.
-        self._requests.append((Resize(self._replicas), future))
+        self._requests.append((ReplicaCountRequest(self._replicas), future))
         self.wake()
 
     # Timers

@@ -18,7 +18,7 @@ MEMBER_SIZE_BYTES: Final = 100
 """The approximate size of one member in a snapshot of the view."""
 
 
-class Machine:
+class MembershipMachine:
     """The membership state machine, which holds the latest committed ``view`` that this replica has applied.
 
     The view is empty before the first event. It may be ahead of the view that the node has installed, or behind it on a

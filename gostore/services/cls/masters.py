@@ -26,7 +26,7 @@ its slot, and one that is offline for ``seat_timeout_s`` is replaced if another 
 of the Raft group follows the slots (:func:`next_group`): a new master is first a learner, then a voter.
 
 *Replication factor.* The view records the number of replicas. It changes to the setting ``ring.replicas`` as soon as
-all online members have the same value (:class:`gostore.services.cls.leader.Leader`).
+all online members have the same value (:class:`gostore.services.cls.leader.MasterLoop`).
 """
 
 from __future__ import annotations
@@ -160,7 +160,7 @@ def changes_of(view: View, event: NodeEvent) -> tuple[MemberChange, ...]:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Join:
+class JoinRequest:
     """A node's request to become a member of the cluster."""
 
     name: str
@@ -172,7 +172,7 @@ class Join:
 
 
 @dataclass(frozen=True, slots=True)
-class Dead:
+class DeathReport:
     """A request to declare a member's incarnation dead, after the failure detector and a final probe got no reply."""
 
     name: str
@@ -180,7 +180,7 @@ class Dead:
 
 
 @dataclass(frozen=True, slots=True)
-class Depart:
+class DepartureRequest:
     """A request to move a member to the state disconnecting, leaving or left."""
 
     name: str
@@ -189,20 +189,20 @@ class Depart:
 
 
 @dataclass(frozen=True, slots=True)
-class Install:
+class PlacementRequest:
     """A request to install another placement policy for the global ring."""
 
     policy: PolicySource
 
 
 @dataclass(frozen=True, slots=True)
-class Resize:
+class ReplicaCountRequest:
     """A request to change the cluster's replication factor."""
 
     replicas: int
 
 
-Request = Join | Dead | Depart | Install | Resize
+Request = JoinRequest | DeathReport | DepartureRequest | PlacementRequest | ReplicaCountRequest
 
 
 def next_group(
@@ -330,17 +330,17 @@ class Master:
 
     def _decide(self, draft: _Draft, request: Request) -> None:
         match request:
-            case Join():
+            case JoinRequest():
                 _join(draft, request)
-            case Dead(name, incarnation):
+            case DeathReport(name, incarnation):
                 member = draft.members.get(name)
                 if member is not None and member.live and incarnation >= member.incarnation:
                     draft.take(member.to(NodeState.OFFLINE, incarnation=incarnation))
-            case Depart():
+            case DepartureRequest():
                 _depart(draft, request)
-            case Install(policy):
+            case PlacementRequest(policy):
                 draft.policy = policy
-            case Resize(replicas):
+            case ReplicaCountRequest(replicas):
                 ring = replace(draft.view.rings[GLOBAL_RING], replicas=replicas)
                 draft.rings = {**draft.view.rings, GLOBAL_RING: ring}
 
@@ -427,7 +427,7 @@ def _without_seat(member: Member) -> Member:
     return replace(member, rings=tuple(ring for ring in member.rings if ring != MASTERS_RING))
 
 
-def _join(draft: _Draft, join: Join) -> None:
+def _join(draft: _Draft, join: JoinRequest) -> None:
     """Add a joining node to the draft. Raises :class:`AlreadyExists` if its name is taken or its incarnation is stale.
 
     The same data directory with a higher incarnation is the same node after a restart: only one process at a time can
@@ -473,7 +473,7 @@ def _join(draft: _Draft, join: Join) -> None:
     )
 
 
-def _depart(draft: _Draft, depart: Depart) -> None:
+def _depart(draft: _Draft, depart: DepartureRequest) -> None:
     """Add a member's departure to the draft.
 
     Raises :class:`NotFound` for an unknown member, :class:`Fenced` for a stale incarnation, and :class:`BadRequest` if

@@ -1,6 +1,6 @@
 """Decommissions a member: moves its data to other nodes, removes it permanently and frees its name.
 
-The node that receives the request forwards it. A live member hands over its data itself (``ClsService.leave``). This
+The node that receives the request forwards it. A live member hands over its data itself (``MembershipService.leave``). This
 may take long, so the reply only reports whether the member has left yet, and the caller polls. For an offline member,
 the master declares that it has left; the other nodes have already replaced its replicas or now do so.
 """
@@ -12,14 +12,14 @@ from typing import Any, Final
 
 from gostore.cluster import NodeState
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable
-from gostore.services.cls.state import State
+from gostore.services.cls.state import MembershipState
 
 ANSWER_S: Final = 2.0
 """The timeout in seconds for a live member to reply to the request that it leave."""
 
 
 async def retire(
-    state: State,
+    state: MembershipState,
     name: str,
     *,
     expel: Callable[[str, int], Awaitable[None]],

@@ -34,13 +34,13 @@ from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, NotOwne
 from gostore.core.slots import PolicySource
 from gostore.env import Env
 from gostore.services.cls import gossip, masters, retirement, swim
-from gostore.services.cls.admission import Admission, Patience, all_offline, replaced
-from gostore.services.cls.detection import Detection
+from gostore.services.cls.admission import JoinProcedure, JoinTimeouts, all_offline, plan_replacement
+from gostore.services.cls.detection import DetectorDriver
 from gostore.services.cls.gossip import Item
-from gostore.services.cls.history import History
-from gostore.services.cls.leader import Leader
-from gostore.services.cls.masters import Depart, Install, Join, NodeEvent
-from gostore.services.cls.state import State
+from gostore.services.cls.history import MembershipLog
+from gostore.services.cls.leader import MasterLoop
+from gostore.services.cls.masters import DepartureRequest, JoinRequest, NodeEvent, PlacementRequest
+from gostore.services.cls.state import MembershipState
 from gostore.services.cls.waiters import Waiters
 from gostore.storage import Wal
 
@@ -59,7 +59,7 @@ ASK_PAUSE_S: Final = 0.1
 
 
 @service("cls")
-class ClsService:
+class MembershipService:
     """The membership service of one node, which also resolves node names to addresses for the RPC layer.
 
     Register it with the endpoint, then call :meth:`start`. ``groups`` drives the masters' Raft group and must be
@@ -77,9 +77,11 @@ class ClsService:
         policy: PolicySource | None = None,
         *,
         cache: RingCache | None = None,
-        patience: Patience | None = None,
+        patience: JoinTimeouts | None = None,
     ) -> None:
-        self._state = state = State(env, endpoint, groups, config, policy, cache or RingCache(), self._committed)
+        self._state = state = MembershipState(
+            env, endpoint, groups, config, policy, cache or RingCache(), self._committed
+        )
         self.env, self.name, self.endpoint, self.config = env, env.name, endpoint, config
         self.cache = state.cache
         self.group = state.group
@@ -88,13 +90,13 @@ class ClsService:
         self.on_left: Callable[[], None] = lambda: None
         """Called when this node was removed from the cluster."""
         self.watchers = Watchers(self._watcher_failed)
-        self._history = History(wal)
-        self._admission = Admission(
-            state, patience or Patience(), adopt=self.adopt, rise=self._rise, wait_member=self.wait_member,
+        self._history = MembershipLog(wal)
+        self._admission = JoinProcedure(
+            state, patience or JoinTimeouts(), adopt=self.adopt, rise=self._rise, wait_member=self.wait_member,
             left=self._removed,
         )  # fmt: skip
-        self._leader = Leader(state, vouch=self._vouch, refused_itself=self._refused_itself)
-        self._detection = Detection(
+        self._leader = MasterLoop(state, vouch=self._vouch, refused_itself=self._refused_itself)
+        self._detection = DetectorDriver(
             state, wake_leader=self._leader.wake, pull=self.pull, rejoin=self._rejoin_if_expelled
         )
         self._waiters = Waiters(state.name)
@@ -253,7 +255,7 @@ class ClsService:
         return problems
 
     def voting(self) -> dict[str, Any]:
-        """Return the status of the masters' Raft group; see :meth:`Leader.voting`."""
+        """Return the status of the masters' Raft group; see :meth:`MasterLoop.voting`."""
         return self._leader.voting()
 
     def statistics(self) -> dict[str, Any]:
@@ -300,10 +302,13 @@ class ClsService:
         if where.host in ("0.0.0.0", "::", ""):  # noqa: S104
             # The node listens on all interfaces. Use the address from which its packets come.
             where = Address(call.source_address.host, where.tcp_port, where.udp_port)
-        join = Join(
+        join = JoinRequest(
             name=call.source, address=where, rest_port=rest_port, incarnation=incarnation, weight=weight, disk=disk
         )
-        if self._state.leads and (removal := replaced(self._state.committed.members.get(join.name), join)) is not None:
+        if (
+            self._state.leads
+            and (removal := plan_replacement(self._state.committed.members.get(join.name), join)) is not None
+        ):
             await self._leader.decide(call, removal)
         await self._leader.decide(call, join)
         return [self.name, self.view.to_wire()]
@@ -325,7 +330,7 @@ class ClsService:
         if state == NodeState.LEFT and leads and self.group.configuration.is_voter(call.source):
             # The masters' group could not continue if its last voter left.
             raise Unavailable(f"{call.source} still votes among the masters; ask again")
-        return await self._leader.decide(call, Depart(call.source, incarnation, NodeState(state)))
+        return await self._leader.decide(call, DepartureRequest(call.source, incarnation, NodeState(state)))
 
     @remote
     async def remove(self, call: Call, name: str) -> bool:
@@ -337,7 +342,7 @@ class ClsService:
         """Declare that an offline member has left the cluster, and return the epoch."""
         if self._state.leads and (member := self._state.committed.members.get(name)) is not None and member.live:
             raise Unavailable(f"{name} is {member.state} again")
-        return await self._leader.decide(call, Depart(name, incarnation, NodeState.LEFT))
+        return await self._leader.decide(call, DepartureRequest(name, incarnation, NodeState.LEFT))
 
     @remote
     async def install_placement(self, call: Call, policy: dict[str, Any]) -> int:
@@ -349,7 +354,7 @@ class ClsService:
             raise BadRequest(str(error)) from None
         if source != DEFAULT_POLICY:
             self.cache.placement_class(source)
-        return await self._leader.decide(call, Install(source))
+        return await self._leader.decide(call, PlacementRequest(source))
 
     @remote
     async def state(self, call: Call, epoch: int) -> dict[str, Any]:
@@ -438,13 +443,13 @@ class ClsService:
         self._follow(self._detection.gossip.receive(source, items, version, members, self._state.now_s()))
         self._detection.arm()
 
-    def _follow(self, effects: Sequence[gossip.Deliver[NodeEvent] | gossip.Pull]) -> None:
+    def _follow(self, effects: Sequence[gossip.DeliverEvent[NodeEvent] | gossip.PullView]) -> None:
         """Perform the effects of gossip: apply events in order, or pull a whole view."""
         for effect in effects:
             match effect:
-                case gossip.Deliver(event, path):
+                case gossip.DeliverEvent(event, path):
                     self._apply(event, path)
-                case gossip.Pull(source):
+                case gossip.PullView(source):
                     self.pull(source)
 
     def _apply(self, event: NodeEvent, path: Sequence[str]) -> None:

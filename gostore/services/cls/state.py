@@ -1,8 +1,8 @@
 """The state shared within a node's membership service: its view, failure detector and replica of the masters' group.
 
-:class:`~gostore.services.cls.service.ClsService` creates this object and installs new views in it. The detector's
-driver, the leader's loop and the join procedure receive it, along with the callbacks they need, instead of the whole
-service.
+:class:`~gostore.services.cls.service.MembershipService` creates this object and installs new views in it. The
+detector's driver, the leader's loop and the join procedure receive it, along with the callbacks they need, instead of
+the whole service.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from gostore.consensus.groups import Groups
 from gostore.core.slots import PolicySource
 from gostore.env import Env
 from gostore.services.cls import masters, swim
-from gostore.services.cls.history import mark_of_disk
-from gostore.services.cls.machine import Committed, Machine
-from gostore.services.cls.masters import Join, NodeEvent
+from gostore.services.cls.history import read_disk_id
+from gostore.services.cls.machine import Committed, MembershipMachine
+from gostore.services.cls.masters import JoinRequest, NodeEvent
 from gostore.services.cls.swim import Swim
 
 MASTERS_GROUP: Final = 1 << 16
 """The id of the masters' Raft group in the node's write-ahead log. It is lower than the ids of the shards' groups."""
 
 
-class State:
+class MembershipState:
     """The state shared by the parts of one node's membership service.
 
     ``view`` is the latest view that this node has installed. ``is_member`` is whether the node's current incarnation is
@@ -61,12 +61,12 @@ class State:
         self.running = False
         self.rest_port = 0
         self.weight = 1.0
-        self.tunables = swim.Paced(swim.PROFILES[config.cls.profile], endpoint.pace)
+        self.tunables = swim.AdaptiveSwimTunables(swim.PROFILES[config.cls.profile], endpoint.pace)
         self.swim = Swim(self.name, endpoint.incarnation, self.tunables, env.rng, 0.0)
-        self.disk = mark_of_disk(env)
+        self.disk = read_disk_id(env)
         groups.replicas.identify(replica_of(self.name, self.disk))
         self._committed = committed
-        self.machine = Machine(self.view, self._commit)
+        self.machine = MembershipMachine(self.view, self._commit)
         self.group = groups.open(MASTERS_GROUP, "masters", self.machine)
         self._busy: dict[str, asyncio.Task[None]] = {}
 
@@ -93,9 +93,9 @@ class State:
         """Whether this node has always been alone in its cluster."""
         return len(self.view.members) == 1 and self.name in self.view.members
 
-    def join_request(self) -> Join:
+    def join_request(self) -> JoinRequest:
         """Return the request with which this node joins the cluster."""
-        return Join(
+        return JoinRequest(
             name=self.name,
             address=self.endpoint.address,
             rest_port=self.rest_port,

@@ -156,7 +156,7 @@ SUSPICION_DELAYS: Final = 8.0
 """The minimum suspicion timeout, as a multiple of the measured delay. It covers rumour, refutation and message loss."""
 
 
-class Paced(SwimTunables):
+class AdaptiveSwimTunables(SwimTunables):
     """SWIM parameters with adaptive timeouts: those of a profile, lengthened when the measured delays are high."""
 
     __slots__ = ("_base", "_pace")
@@ -244,7 +244,7 @@ class Send:
 
 
 @dataclass(frozen=True, slots=True)
-class Suspected:
+class MemberSuspected:
     """The effect that reports a new suspicion. ``first_hand`` means that this member's probe failed, not a rumour."""
 
     name: str
@@ -253,7 +253,7 @@ class Suspected:
 
 
 @dataclass(frozen=True, slots=True)
-class Cleared:
+class MemberCleared:
     """The effect that reports that a member that was suspected or found dead is alive."""
 
     name: str
@@ -261,7 +261,7 @@ class Cleared:
 
 
 @dataclass(frozen=True, slots=True)
-class Died:
+class MemberDied:
     """The effect that reports a member's ``incarnation`` as dead, because it did not refute a suspicion in time."""
 
     name: str
@@ -269,13 +269,13 @@ class Died:
 
 
 @dataclass(frozen=True, slots=True)
-class Refuted:
+class MemberRefuted:
     """The effect that reports that this member has refuted a suspicion by increasing its incarnation to this value."""
 
     incarnation: int
 
 
-Effect = Send | Suspected | Cleared | Died | Refuted
+Effect = Send | MemberSuspected | MemberCleared | MemberDied | MemberRefuted
 
 
 class _Peer:
@@ -434,7 +434,7 @@ class Swim:
                 peer.status = DEAD
                 self._rumours.pop(name, None)
                 self.counts["died"] += 1
-                effects.append(Died(name, incarnation))
+                effects.append(MemberDied(name, incarnation))
         return effects
 
     def _postpone_deadlines(self, late_s: float) -> None:
@@ -543,7 +543,7 @@ class Swim:
             self.incarnation = rumour.incarnation + 1
             self.counts["refuted"] += 1
             self._adjust_health(1)
-            return [Refuted(self.incarnation), *self._announce(rumour.name)]
+            return [MemberRefuted(self.incarnation), *self._announce(rumour.name)]
         peer = self._peers.get(rumour.name)
         if peer is None:
             return []
@@ -570,7 +570,7 @@ class Swim:
         heapq.heappush(self._suspicions, (peer.deadline_s, peer.name, incarnation))
         self._tell(Rumour(peer.name, SUSPECT, incarnation, accusers))
         first_hand = self.name in by
-        effects: list[Effect] = [Suspected(peer.name, incarnation, first_hand)] if known is None else []
+        effects: list[Effect] = [MemberSuspected(peer.name, incarnation, first_hand)] if known is None else []
         return [*effects, *self._announce(peer.name)] if first_hand else effects
 
     def _clear(self, peer: _Peer, incarnation: int) -> list[Effect]:
@@ -581,7 +581,7 @@ class Swim:
             self._rumours.pop(peer.name, None)
         peer.status, peer.incarnation = ALIVE, incarnation
         self.counts["cleared"] += was_suspected
-        return [Cleared(peer.name, incarnation)] if was_suspected else []
+        return [MemberCleared(peer.name, incarnation)] if was_suspected else []
 
     # Rumours
 

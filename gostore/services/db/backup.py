@@ -34,7 +34,7 @@ from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.env import Env
-from gostore.services.db.mvcc import Store, Stored
+from gostore.services.db.mvcc import Store, StoredValue
 
 HOLD_S: Final = 1.0
 """The maximum seconds for which a shard pauses new transactions while a backup takes its cut.
@@ -81,7 +81,7 @@ class _Pin:
 
     store: Store
     newest: int
-    rows: dict[str, tuple[list[str], list[Stored]]]
+    rows: dict[str, tuple[list[str], list[StoredValue]]]
     """For each container, parallel lists of keys and values. This avoids an allocation per object in a blocking step.
     """
 

@@ -26,10 +26,10 @@ from gostore.core.errors import (
     TooLarge,
     Unavailable,
 )
-from gostore.core.keyvalue import KeyValue, PointRead, Versioned, Write
+from gostore.core.keyvalue import KeyValue, PointRead, VersionedValue, Write
 from gostore.core.values import check_text
 from gostore.env import Env
-from gostore.services.db.drops import admit_in, drop_in, drops_in
+from gostore.services.db.drops import admit_in_shard, drop_in_shard, read_drops_version
 from gostore.services.db.router import RETRIED, Router
 from gostore.services.db.shard import display_name
 
@@ -173,7 +173,7 @@ class Catalogue:
         if stored.found and stored.value["dropping"]:
             await self._drop_found(name, stored)
 
-    async def _drop_found(self, name: str, stored: Versioned) -> None:
+    async def _drop_found(self, name: str, stored: VersionedValue) -> None:
         physical = Container.from_value(name, stored.value).physical
         for _ in range(ATTEMPTS_MAX):
             container = Container.from_value(name, stored.value) if stored.found else None
@@ -197,7 +197,8 @@ class Catalogue:
         try:
             deadline_s = self._router.deadline(None)
             await self._router.each(
-                range(self._config.shards), lambda shard: drop_in(self._router, shard, container.physical, deadline_s)
+                range(self._config.shards),
+                lambda shard: drop_in_shard(self._router, shard, container.physical, deadline_s),
             )
             self._cache.pop(name, None)
             await self._store.commit([PointRead(SYSTEM, name, version)], [Write("delete", SYSTEM, name)])
@@ -277,7 +278,7 @@ class Catalogue:
         """Return the container record that this node has cached for a name, or None."""
         return _SYSTEM if name == SYSTEM else self._cache.get(name)
 
-    def remember(self, name: str, record: Versioned) -> None:
+    def remember(self, name: str, record: VersionedValue) -> None:
         """Cache a possibly stale catalogue record. It is used until a shard reports the container as dropped."""
         if record.found and not (container := Container.from_value(name, record.value)).dropping:
             self._keep(container)
@@ -362,11 +363,11 @@ class Catalogue:
         :mod:`gostore.services.db.drops` explains admission and the order of these steps.
         """
         shards, deadline_s = range(self._config.shards), self._router.deadline(None)
-        drops = await self._router.each(shards, lambda shard: drops_in(self._router, shard, deadline_s))
+        drops = await self._router.each(shards, lambda shard: read_drops_version(self._router, shard, deadline_s))
         container = await self._lookup(name)  # An earlier lookup must not be reused here.
         if container is None or container.dropping:
             raise _unknown(name)
         await self._router.each(
-            shards, lambda shard: admit_in(self._router, shard, container.physical, drops[shard], deadline_s)
+            shards, lambda shard: admit_in_shard(self._router, shard, container.physical, drops[shard], deadline_s)
         )
         return container

@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.errors import GoStoreError, Timeout, TooLarge, Unavailable
 from gostore.env import Env
 from gostore.services.db.machine import Outcome
-from gostore.services.db.replication import together
+from gostore.services.db.replication import gather_tasks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -72,7 +72,7 @@ FORGOTTEN_MAX: Final = 64
 
 
 @dataclass(slots=True)
-class Telling:
+class CommitNotification:
     """The progress of sending a commit decision to the participants, which is the second phase of two-phase commit.
 
     ``left`` holds the shards that have not acknowledged it, and ``versions`` the versions that the others wrote.
@@ -96,7 +96,7 @@ class Coordinator:
         self._shards = shards
         self._beginning = 0  # The number of transactions whose ``begin`` may not be applied yet.
         self._driven: dict[str, None] = {}
-        self._telling: dict[str, Telling] = {}
+        self._telling: dict[str, CommitNotification] = {}
         self._untold: defaultdict[int, dict[str, bool]] = defaultdict(dict)
         """The decisions that remain to be sent, as shard -> transaction -> whether it was committed."""
         self._tellers: Counter[int] = Counter()
@@ -207,7 +207,7 @@ class Coordinator:
     async def _prepare_all(self, transaction: str, others: list[Any]) -> Outcome | None:
         """Send ``prepare`` to all participants concurrently. Return the first "no" vote, or None if all voted yes."""
         until_s = self._prepare_deadline_s()
-        votes = await together(
+        votes = await gather_tasks(
             self._env,
             f"db-prepare-{self._shard.number}",
             (self._prepare(transaction, part, until_s) for part in others),
@@ -298,7 +298,7 @@ class Coordinator:
     def _serves(self) -> bool:
         return self._shard.replication.role == "primary"
 
-    def _finish(self, transaction: str) -> Telling | None:
+    def _finish(self, transaction: str) -> CommitNotification | None:
         """Send a decision, then forget the transaction: an abort at once, a commit when all shards have executed it."""
         entry = self._shard.machine.coordinated.get(transaction)
         if entry is None or entry.committed is None or transaction in self._ended:
@@ -307,7 +307,7 @@ class Coordinator:
         if notification is not None:
             return notification
         if entry.committed and entry.shards:
-            notification = self._telling[transaction] = Telling(set(entry.shards))
+            notification = self._telling[transaction] = CommitNotification(set(entry.shards))
         else:
             self._forget(transaction)
         self._tell_soon(transaction, entry.shards, commit=entry.committed)
@@ -398,7 +398,7 @@ class Coordinator:
         try:
             while self._ended and self._serves():
                 batch = list(islice(self._ended, FORGOTTEN_MAX))
-                forgotten = await together(
+                forgotten = await gather_tasks(
                     self._env, f"db-forget-{self._shard.number}", (self._forget_one(name) for name in batch)
                 )
                 for name, done in zip(batch, forgotten, strict=True):

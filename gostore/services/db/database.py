@@ -17,7 +17,7 @@ from gostore.core.errors import (
 )
 from gostore.core.keyvalue import (
     SCAN_LIMIT_MAX,
-    Committed,
+    CommitResult,
     Page,
     Path,
     PointRead,
@@ -25,7 +25,7 @@ from gostore.core.keyvalue import (
     RequestId,
     RequestIds,
     Rows,
-    Versioned,
+    VersionedValue,
     Write,
     prefix_end,
 )
@@ -34,10 +34,10 @@ from gostore.core.tokens import shard_of
 from gostore.core.values import check_path, check_text, pack
 from gostore.env import Env
 from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container
-from gostore.services.db.pages import merge_pages, share_of
-from gostore.services.db.replication import together
+from gostore.services.db.pages import merge_pages, rows_per_shard
+from gostore.services.db.replication import gather_tasks
 from gostore.services.db.router import RETRIED, Router
-from gostore.services.db.shard import succeed
+from gostore.services.db.shard import unwrap_outcome
 
 T = TypeVar("T")
 
@@ -50,7 +50,7 @@ CONSISTENCIES: Final = (LINEARIZABLE, "stale")
 """
 
 
-def wrong_shards(view: View, shards: int) -> str:
+def describe_shard_mismatch(view: View, shards: int) -> str:
     """Return an error message if this node's ``db.shards`` differs from the cluster's, else an empty string.
 
     A cluster that has not bootstrapped accepts any number. The number determines each key's shard, so a node with a
@@ -112,7 +112,7 @@ class Database:
         snapshot: Mapping[int, int] | None = None,
         consistency: str = LINEARIZABLE,
         timeout_s: float | None = None,
-    ) -> Versioned:
+    ) -> VersionedValue:
         """Read an object or a path inside it; see ``KeyValue``.
 
         With ``consistency="stale"``, the nearest replica answers from its applied state, without contacting the leader.
@@ -131,7 +131,7 @@ class Database:
             record = await self.get(SYSTEM, container, consistency=consistency, timeout_s=timeout_s)
             self.catalogue.remember(container, record)
 
-        async def run(containers: dict[str, Container]) -> Versioned:
+        async def run(containers: dict[str, Container]) -> VersionedValue:
             nonlocal stale
             holder = containers[container]
             shard = self.shard_of(holder, key)
@@ -139,10 +139,10 @@ class Database:
                 # A retry means that the container was replaced, which the local replica may not know yet.
                 stale = False
                 args: list[Any] = [holder.physical, key, list(path)]
-                return Versioned.from_wire(await self._router.read_stale(shard, args, deadline_s))
+                return VersionedValue.from_wire(await self._router.read_stale(shard, args, deadline_s))
             at = None if snapshot is None else snapshot.get(shard)
             args = [holder.physical, key, list(path), at]
-            return Versioned.from_wire(await self._router.read(shard, "get", args, deadline_s))
+            return VersionedValue.from_wire(await self._router.read(shard, "get", args, deadline_s))
 
         return await self._read_with(container, run)
 
@@ -173,7 +173,7 @@ class Database:
             shards = [self.shard_of(holder, prefix)] if single_shard else list(range(self._config.shards))
 
             # With a separator, adjacent keys may all be in one shard. Without one, keys are spread evenly.
-            share = limit if holder.separator is not None else share_of(limit, len(shards))
+            share = limit if holder.separator is not None else rows_per_shard(limit, len(shards))
 
             async def scan_shard(shard: int) -> Any:
                 at = None if snapshot is None else snapshot.get(shard)
@@ -275,14 +275,14 @@ class Database:
         request_id: RequestId | None = None,
         timeout_s: float | None = None,
         repeated: bool = False,
-    ) -> Committed:
+    ) -> CommitResult:
         """Commit a transaction; see ``KeyValue``. ``repeated`` marks a retry that may already have taken effect."""
         all_reads = list(dict.fromkeys(reads)) if reads else []
         operands = self._check(all_reads, writes)
         request = self._requests.new() if request_id is None else request_id
         deadline_s = self._router.deadline(timeout_s)
 
-        def run(containers: dict[str, Container]) -> Awaitable[Committed]:
+        def run(containers: dict[str, Container]) -> Awaitable[CommitResult]:
             return self._commit_parts(
                 self._parts(all_reads, writes, operands, containers), request, repeated, deadline_s
             )
@@ -299,7 +299,9 @@ class Database:
             if request_id is None:
                 self._requests.settle(request)
 
-    async def commit_all(self, wanted: Sequence[Wanted], *, repeated: bool = False) -> list[Committed | GoStoreError]:
+    async def commit_all(
+        self, wanted: Sequence[Wanted], *, repeated: bool = False
+    ) -> list[CommitResult | GoStoreError]:
         """Commit several independent transactions, and return for each the result or the error of :meth:`commit`.
 
         The transactions of one shard are batched into one request. This is only a fast path: :meth:`commit` handles
@@ -307,7 +309,7 @@ class Database:
         request ids may have been sent before.
         """
         deadline_s = self._router.deadline(None)
-        answers: dict[int, Committed | GoStoreError] = {}
+        answers: dict[int, CommitResult | GoStoreError] = {}
         shards: dict[int, list[tuple[int, list[Any]]]] = {}
         alone: list[int] = []
         for position, (reads, writes, request_id) in enumerate(wanted):
@@ -348,8 +350,8 @@ class Database:
             retries: list[tuple[int, bool]] = []
             for (position, (_, _, writes)), outcome in zip(items, outcomes, strict=True):
                 try:
-                    index = succeed(outcome)
-                    answers[position] = Committed({shard: index} if writes else {})
+                    index = unwrap_outcome(outcome)
+                    answers[position] = CommitResult({shard: index} if writes else {})
                 except RETRIED as error:
                     retries.append((position, doubtful or not error.definite))
                 except NotFound as error:
@@ -372,7 +374,7 @@ class Database:
         if len(work) == 1:
             await work[0]
         elif work:
-            await together(self._env, "db-commits", work)
+            await gather_tasks(self._env, "db-commits", work)
 
     def _parts_if_known(self, reads: Sequence[Read], writes: Sequence[Write]) -> list[list[Any]] | None:
         """Validate a transaction and split it by shard, or return None if one of its containers is not cached.
@@ -401,22 +403,22 @@ class Database:
 
     async def _commit_parts(
         self, parts: list[list[Any]], request: RequestId, repeated: bool, deadline_s: float
-    ) -> Committed:
+    ) -> CommitResult:
         if not parts:
-            return Committed({})
+            return CommitResult({})
         shard, reads, writes = parts[0]
         if len(parts) == 1:
             outcome = await self._router.call_again(
                 shard, "commit", lambda again: [self._logged(request, again or repeated), reads, writes], deadline_s
             )
-            index = succeed(outcome)
-            return Committed({shard: index} if writes else {})
+            index = unwrap_outcome(outcome)
+            return CommitResult({shard: index} if writes else {})
         outcome, versions = await self._router.call_again(
             shard, "coordinate", lambda again: [self._logged(request, again or repeated), parts], deadline_s
         )
-        index = succeed(outcome)
+        index = unwrap_outcome(outcome)
         written = {part[0] for part in parts if part[2]}
-        return Committed({s: v for s, v in versions or [[shard, index]] if s in written})
+        return CommitResult({s: v for s, v in versions or [[shard, index]] if s in written})
 
     def _check(self, reads: Sequence[Read], writes: Sequence[Write]) -> list[bytes]:
         """Validate a transaction against the limits, raising if it exceeds one, and return its serialized values."""

@@ -29,27 +29,27 @@ their logs and snapshots keep their meaning.
 
 from __future__ import annotations
 
-from gostore.core.keyvalue import PointRead, Versioned
+from gostore.core.keyvalue import PointRead, VersionedValue
 from gostore.core.packing import pack
 from gostore.services.db.machine import ADMITTED, DROPS
 from gostore.services.db.router import Router
-from gostore.services.db.shard import succeed
+from gostore.services.db.shard import unwrap_outcome
 
 
-async def drop_in(router: Router, shard: int, physical: str, deadline_s: float) -> None:
+async def drop_in_shard(router: Router, shard: int, physical: str, deadline_s: float) -> None:
     """Drop a container in one shard: revoke its admission, then remove its objects. This is idempotent."""
     writes = [["set", ADMITTED, DROPS, [], pack(None)], ["delete", ADMITTED, physical, [], pack(None)]]
-    succeed(await router.call(shard, "commit", [None, [], writes], deadline_s))
+    unwrap_outcome(await router.call(shard, "commit", [None, [], writes], deadline_s))
     await router.call(shard, "drop", [physical], deadline_s)
 
 
-async def drops_in(router: Router, shard: int, deadline_s: float) -> int:
+async def read_drops_version(router: Router, shard: int, deadline_s: float) -> int:
     """Return the version of a shard's :data:`DROPS` object, which every drop changes, or 0 if it does not exist."""
     reply = await router.read(shard, "get", [ADMITTED, DROPS, [], None], deadline_s)
-    return Versioned.from_wire(reply).version
+    return VersionedValue.from_wire(reply).version
 
 
-async def admit_in(router: Router, shard: int, physical: str, drops: int, deadline_s: float) -> None:
+async def admit_in_shard(router: Router, shard: int, physical: str, drops: int, deadline_s: float) -> None:
     """Admit a container in one shard. Raises ``Conflict`` if :data:`DROPS` no longer has the version ``drops``."""
     reads, writes = [PointRead(ADMITTED, DROPS, drops).to_wire()], [["set", ADMITTED, physical, [], pack(None)]]
-    succeed(await router.call(shard, "commit", [None, reads, writes], deadline_s))
+    unwrap_outcome(await router.call(shard, "commit", [None, reads, writes], deadline_s))

@@ -28,7 +28,7 @@ every shard has executed it
 *Batches.* ``commits`` holds transactions from several tasks or clients that arrived together, because one entry is
 cheaper for the replicas than many. Each transaction is atomic by itself, but the batch is not. All its writes get the
 same version, the index. No two of its transactions may therefore write the same object
-(:func:`gostore.services.db.shard.apart`): a client would mistake the other's write for its own.
+(:func:`gostore.services.db.shard.split_conflicting_commits`): a client would mistake the other's write for its own.
 
 *Sessions.* A request id is ``[client, sequence, repeated, settled below]``. The outcome of a request is cached and
 returned again, so a request that is in the log twice is executed once. Outcomes that the client no longer waits for
@@ -76,8 +76,8 @@ from gostore.core.errors import BadRequest, Corrupt, GoStoreError, NotSupported,
 from gostore.core.keyvalue import OPERATIONS, RangeRead, Read, path_from_wire, read_from_wire
 from gostore.core.values import unpack
 from gostore.services.db.mvcc import Row, Store
-from gostore.services.db.transaction import Clash, LockTable, Place, find_clash
-from gostore.services.db.values import Room, Step, evaluate, replace
+from gostore.services.db.transaction import LockTable, Place, ValidationConflict, find_validation_conflict
+from gostore.services.db.values import EvaluationBudget, Step, evaluate, replace
 
 SESSIONS_MAX: Final = 1024
 """The maximum client sessions that a shard keeps to detect duplicates. A client is a node or a connected notebook."""
@@ -150,7 +150,7 @@ def is_request(request: Any) -> bool:
     return False
 
 
-def is_sound(command: Sequence[Any]) -> bool:
+def is_well_formed(command: Sequence[Any]) -> bool:
     """Return whether a command is well-formed, apart from its reads and writes, which are checked on execution."""
     match command:
         case ["commits", items]:
@@ -175,7 +175,7 @@ def unpack_command(payload: bytes) -> list[Any]:
 
 
 @dataclass(slots=True)
-class Prepared:
+class PreparedTransaction:
     """A cross-shard transaction that has passed validation here and holds its locks. ``values`` are its writes."""
 
     coordinator: int
@@ -185,7 +185,7 @@ class Prepared:
 
 
 @dataclass(slots=True)
-class Coordinated:
+class CoordinatedTransaction:
     """The record of a transaction that this shard coordinates. ``committed`` is None until it is decided."""
 
     shards: list[int]
@@ -241,8 +241,8 @@ class ShardMachine:
         self.shard = shard
         self.store = Store()
         self.locks = LockTable()
-        self.prepared: dict[str, Prepared] = {}
-        self.coordinated: dict[str, Coordinated] = {}
+        self.prepared: dict[str, PreparedTransaction] = {}
+        self.coordinated: dict[str, CoordinatedTransaction] = {}
         self.applied = 0
         self.logged_size_max: int | None = None
         """The size limit of serialized values that the log has set, or None if it has set none."""
@@ -259,7 +259,7 @@ class ShardMachine:
         match command:
             case ["commit", request, reads, writes]:
                 return self._once(request, self._commit, reads, writes, index)
-            case _ if not is_sound(command):
+            case _ if not is_well_formed(command):
                 return _bad_request(f"{command[0]}: its arguments are not what they should be")
             case ["commits", items]:
                 commit, once = self._commit, self._once
@@ -270,7 +270,7 @@ class ShardMachine:
                 if transaction in self.prepared:
                     return ["ok", self.prepared[transaction].index]
                 if self._was_executed(transaction, coordinator):
-                    return ["conflict", *Clash("", "", "was decided already", lock=False)]
+                    return ["conflict", *ValidationConflict("", "", "was decided already", lock=False)]
                 return self._prepare(transaction, coordinator, reads, writes, index)
             case ["decide", transaction, commit]:
                 return self._decide(transaction, commit, index)
@@ -357,7 +357,7 @@ class ShardMachine:
                     if type(read) is RangeRead:
                         self._check_ranges(parsed)
                         break
-                clash = find_clash(self.store, self.locks, parsed, object_ids)
+                clash = find_validation_conflict(self.store, self.locks, parsed, object_ids)
                 if clash is not None:
                     return ["conflict", *clash]
             return parsed, self._evaluate(writes, object_ids)
@@ -398,7 +398,7 @@ class ShardMachine:
             else:
                 raise BadRequest(_UNREADABLE)
         if inside:
-            budget = Room(limit)
+            budget = EvaluationBudget(limit)
             for object_id, steps in inside.items():
                 values[object_id] = evaluate(values[object_id], steps, limit, budget)
         return values
@@ -447,18 +447,21 @@ class ShardMachine:
         outcome = self._prepare(transaction, self.shard, reads, writes, index)
         if outcome[0] != "ok":
             return outcome
-        self.coordinated[transaction] = Coordinated(list(shards), request, index)
+        self.coordinated[transaction] = CoordinatedTransaction(list(shards), request, index)
         return ["begun", transaction]
 
     def _prepare(self, transaction: str, coordinator: int, reads: Any, writes: Any, index: int) -> Outcome:
         if len(self.prepared) >= PREPARED_MAX:
-            return ["conflict", *Clash("", "", f"{PREPARED_MAX} transactions across shards wait already", lock=True)]
+            return [
+                "conflict",
+                *ValidationConflict("", "", f"{PREPARED_MAX} transactions across shards wait already", lock=True),
+            ]
         examined = self._examine(reads, writes)
         if isinstance(examined, list):
             return examined
         parsed, values = examined
         self.locks.acquire(transaction, parsed, values)
-        self.prepared[transaction] = Prepared(coordinator, index, parsed, values)
+        self.prepared[transaction] = PreparedTransaction(coordinator, index, parsed, values)
         return ["ok", index]
 
     def _decide(self, transaction: str, commit: bool, index: int) -> Outcome:
@@ -487,7 +490,7 @@ class ShardMachine:
         session = self._sessions.get(client)
         return session is not None and (sequence <= session.dropped or sequence in session.outcomes)
 
-    def _settle_session(self, coordinated: Coordinated, index: int) -> None:
+    def _settle_session(self, coordinated: CoordinatedTransaction, index: int) -> None:
         if coordinated.request is None:
             return
         client, sequence, *_ = coordinated.request
@@ -497,7 +500,10 @@ class ShardMachine:
         if coordinated.committed:
             session.outcomes[sequence] = ["ok", index]
         else:
-            session.outcomes[sequence] = ["conflict", *Clash("", "", "was refused by another shard", lock=False)]
+            session.outcomes[sequence] = [
+                "conflict",
+                *ValidationConflict("", "", "was refused by another shard", lock=False),
+            ]
 
     # Snapshots
 
@@ -614,9 +620,9 @@ class Restorer:
                 parsed = [read_from_wire(read) for read in reads]
                 writes = {(container, key): packed for container, key, packed in values}
                 machine.locks.acquire(transaction, parsed, writes)
-                machine.prepared[transaction] = Prepared(coordinator, index, parsed, writes)
+                machine.prepared[transaction] = PreparedTransaction(coordinator, index, parsed, writes)
             case ["coordinated", str(transaction), [*shards], request, int(index), committed]:
-                machine.coordinated[transaction] = Coordinated(shards, request, index, committed)
+                machine.coordinated[transaction] = CoordinatedTransaction(shards, request, index, committed)
             case ["end", int(records)]:
                 if records != self._records:
                     raise ValueError(f"{self._records} of {records} records are present")

@@ -38,7 +38,7 @@ more objects fit; a smaller one leaves more headroom.
 """
 
 
-class Memory:
+class MemoryMonitor:
     """Tracks which nodes are short of memory, and polls this node's own free memory.
 
     The callback ``tell`` announces to the other nodes whether this node is short.
@@ -95,7 +95,7 @@ def refusal(short: Iterable[str]) -> TooLarge:
     )
 
 
-def adds(request: Any, writes: Iterable[Any]) -> bool:
+def is_new_additive_write(request: Any, writes: Iterable[Any]) -> bool:
     """Return whether a transaction may be rejected for lack of memory: it writes, deletes nothing, and is no retry.
 
     A retry must not be rejected, because an earlier attempt may have taken effect.

@@ -46,7 +46,7 @@ def plan(view: View, owners: tuple[str, ...], voters: Sequence[str]) -> tuple[st
     return (*owners, *kept[:vacancies])
 
 
-def can_go_on(view: View, voters: Sequence[str]) -> bool:
+def has_live_majority(view: View, voters: Sequence[str]) -> bool:
     """Return whether a majority of these voters is alive. Without one, the group could never commit again."""
     alive = [name for name in voters if (member := view.members.get(name)) is not None and member.live]
     return 2 * len(alive) > len(voters)

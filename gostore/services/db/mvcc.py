@@ -34,7 +34,7 @@ HISTORY_SIZE_BYTES_MAX = 8 * 1024 * 1024
 """The maximum total size of the overwritten values kept per shard."""
 
 
-class Stored(NamedTuple):
+class StoredValue(NamedTuple):
     """The serialized value of an object, with its version: the log index of its last change."""
 
     version: int
@@ -51,10 +51,10 @@ class Change(NamedTuple):
     prepared: int
     container: str
     key: str
-    previous: Stored | None
+    previous: StoredValue | None
 
 
-class Written(NamedTuple):
+class WrittenValue(NamedTuple):
     """A change as reported to watches: at ``index``, the object ``key`` got the value ``packed`` (None if deleted)."""
 
     index: int  # type: ignore[assignment]  # tuple.index is not missed here
@@ -88,7 +88,7 @@ class Store:
         self.newest = 0
         """The index of the latest change since this store was created. It is not part of the replicated state."""
 
-    def current(self, container: str, key: str) -> Stored | None:
+    def current(self, container: str, key: str) -> StoredValue | None:
         entries = self._containers.get(container)
         return None if entries is None else entries.get(key)
 
@@ -105,7 +105,7 @@ class Store:
         entries = self._containers.get(container, {})
         return [Row(key, stored.version, stored.packed) for key, stored in entries.items()]
 
-    def columns(self, container: str) -> tuple[list[str], list[Stored]]:
+    def columns(self, container: str) -> tuple[list[str], list[StoredValue]]:
         """Return a container's keys and values as two parallel lists. This is ten times as fast as :meth:`rows`."""
         entries = self._containers.get(container, {})
         keys = list(entries)
@@ -114,7 +114,7 @@ class Store:
     def load(self, container: str, rows: list[Row]) -> None:
         """Insert objects from a snapshot, without recording history."""
         entries = self._containers.setdefault(container, SortedDict())
-        entries.update({row.key: Stored(row.version, row.packed) for row in rows})
+        entries.update({row.key: StoredValue(row.version, row.packed) for row in rows})
         self.objects += len(rows)
         self.size_bytes += sum(_size(row.key, row.packed) for row in rows)
 
@@ -128,7 +128,7 @@ class Store:
             if packed is None:
                 return
             entries = self._containers[container] = SortedDict()
-        previous: Stored | None = entries.get(key)
+        previous: StoredValue | None = entries.get(key)
         if packed is None:
             if previous is None:
                 return
@@ -138,12 +138,12 @@ class Store:
             if not entries:
                 del self._containers[container]
         elif previous is None:
-            entries[key] = Stored(index, packed)
+            entries[key] = StoredValue(index, packed)
             self.objects += 1
             self.size_bytes += _size(key, packed)
         else:
             # Bypass the sorting, since the key order is unchanged.
-            dict.__setitem__(entries, key, Stored(index, packed))
+            dict.__setitem__(entries, key, StoredValue(index, packed))
             self.size_bytes += len(packed) - len(previous.packed)
         self.newest = index
         size = len(key) if previous is None else len(key) + len(previous.packed)
@@ -179,7 +179,7 @@ class Store:
             self.floor = max(self.floor, index)
         self._changes_size = size
 
-    def read(self, container: str, key: str, at: int | None = None) -> Stored | None:
+    def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
         """Return an object's current value, or its value at snapshot ``at``. Raises ``Conflict`` if that is gone."""
         stored = self.current(container, key)
         if at is None:
@@ -222,11 +222,11 @@ class Store:
             if stored is not None:
                 yield Row(key, *stored)
 
-    def _present(self, container: str, key: str) -> Stored:
-        stored: Stored = self._containers[container][key]
+    def _present(self, container: str, key: str) -> StoredValue:
+        stored: StoredValue = self._containers[container][key]
         return stored
 
-    def written(self, container: str, start: str, end: str | None, after: int) -> list[Written]:
+    def written(self, container: str, start: str, end: str | None, after: int) -> list[WrittenValue]:
         """Return the changes to the objects with ``start <= key < end`` after the index ``after``, in log order.
 
         The result is the same on all replicas that still have this history. The container must not have been dropped.
@@ -237,14 +237,14 @@ class Store:
                 f"the changes after index {after} are no longer kept, only those after {self.history_floor}",
                 kept_after=self.history_floor,
             )
-        changes: list[Written] = []
-        later: dict[str, Stored | None] = {}
+        changes: list[WrittenValue] = []
+        later: dict[str, StoredValue | None] = {}
         for change in reversed(self._changes):
             if change.index <= after:
                 break
             if change.container == container and start <= change.key and (end is None or change.key < end):
                 stored = later[change.key] if change.key in later else self.current(container, change.key)
-                changes.append(Written(change.index, change.key, None if stored is None else stored.packed))
+                changes.append(WrittenValue(change.index, change.key, None if stored is None else stored.packed))
                 later[change.key] = change.previous
         changes.reverse()
         return changes
@@ -282,7 +282,7 @@ def _change_size(change: Change) -> int:
     return len(change.key) + (0 if change.previous is None else len(change.previous.packed))
 
 
-def _replaced(change: Change, at: int) -> Stored | None:
+def _replaced(change: Change, at: int) -> StoredValue | None:
     if change.prepared <= at:
         raise Conflict(
             f"{change.key!r} was being changed by a transaction across shards at index {at}: run the transaction again"

@@ -11,7 +11,7 @@ from gostore.core.values import unpack
 from gostore.services.db.shard import SCAN_SIZE_BYTES_MAX
 
 
-def share_of(limit: int, shards: int) -> int:
+def rows_per_shard(limit: int, shards: int) -> int:
     """Return how many rows to request from each shard, so that together they cover about the next ``limit`` keys.
 
     Keys are spread by their hash, so a shard's share of the next ``limit`` keys is binomially distributed. Requesting

@@ -35,7 +35,7 @@ from gostore.cluster.view import View
 from gostore.comm import Call, Reply, current_call
 from gostore.consensus.ready import LEADER
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner
-from gostore.services.db.moves import Move, can_go_on, next_move, plan
+from gostore.services.db.moves import Move, has_live_majority, next_move, plan
 from gostore.services.db.replication import Group, ShardStatus, declare
 
 GROUPS_FROM: Final = 1 << 17
@@ -264,7 +264,7 @@ class RaftReplication:
         if not (raft.serves and raft.settled):
             return None
         move = next_move(raft.configuration, self._planned(), self._shard.name, view.online, raft.caught_up)
-        return move if move is not None and can_go_on(view, move.voters) else None
+        return move if move is not None and has_live_majority(view, move.voters) else None
 
     def _successor(self) -> str | None:
         """Return the shard's first owner if the leadership should be transferred to it now, else None.

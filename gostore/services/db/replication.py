@@ -145,7 +145,7 @@ METHODS = ("start", "on_view", "propose", "read_barrier", "handle", "status")
 T = TypeVar("T")
 
 
-async def together(env: Env, name: str, coroutines: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+async def gather_tasks(env: Env, name: str, coroutines: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
     """Run coroutines concurrently as tasks of the node, and return their results in order.
 
     The coroutines must not raise. Cancelling the caller cancels all of them.

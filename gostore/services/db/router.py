@@ -22,7 +22,7 @@ from gostore.core.errors import (
     UnknownService,
     Unreachable,
 )
-from gostore.services.db.replication import together
+from gostore.services.db.replication import gather_tasks
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ WITNESSED: Final = ("get", "scan")
 """The shard functions whose requests carry a follower's read confirmation (see :mod:`gostore.services.db.raft`)."""
 
 
-def answer_by(deadline_s: float, now_s: float) -> float:
+def reply_deadline(deadline_s: float, now_s: float) -> float:
     """Return the event-loop time by which to give up, so that the reply reaches the caller before ``deadline_s``."""
     return deadline_s - min(MARGIN[0] * max(deadline_s - now_s, 0.0), MARGIN[1])
 
@@ -98,7 +98,7 @@ class Router:
             return now_s + timeout_s
         handled = current_call.get()
         if handled is not None and not handled.finished:
-            return answer_by(handled.deadline_s, now_s)
+            return reply_deadline(handled.deadline_s, now_s)
         return now_s + self._endpoint.config.timeout_s
 
     def on_view(self) -> None:
@@ -141,7 +141,7 @@ class Router:
             except GoStoreError as error:
                 return error
 
-        answers = await together(self._env, "db-shards", (guarded(shard) for shard in shards))
+        answers = await gather_tasks(self._env, "db-shards", (guarded(shard) for shard in shards))
         for answer in answers:
             if isinstance(answer, GoStoreError):
                 raise answer

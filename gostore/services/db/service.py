@@ -14,20 +14,20 @@ from gostore.config import NodeConfig
 from gostore.consensus.groups import Compaction, Groups
 from gostore.core.blocks import run_block
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, PolicyError, Unavailable
-from gostore.core.keyvalue import Committed, RequestId, Value, Versioned, Write, path_from_wire, read_from_wire
+from gostore.core.keyvalue import CommitResult, RequestId, Value, VersionedValue, Write, path_from_wire, read_from_wire
 from gostore.core.slots import PolicySource
 from gostore.core.transaction import Transaction, transact
 from gostore.core.values import unpack
 from gostore.env import Env
 from gostore.services.db.backup import Pins, take_cut
 from gostore.services.db.catalogue import NAME, SYSTEM
-from gostore.services.db.database import LINEARIZABLE, Database, Wanted, wrong_shards
+from gostore.services.db.database import LINEARIZABLE, Database, Wanted, describe_shard_mismatch
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
-from gostore.services.db.memory import Memory, adds, refusal
+from gostore.services.db.memory import MemoryMonitor, is_new_additive_write, refusal
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witnessed
-from gostore.services.db.replication import Replication, together
-from gostore.services.db.router import RETRIED, Router, answer_by
+from gostore.services.db.replication import Replication, gather_tasks
+from gostore.services.db.router import RETRIED, Router, reply_deadline
 from gostore.services.db.shard import Shard, ShardContext
 from gostore.services.db.watches import WAIT_S_MAX, Polls
 from gostore.storage.wal import Wal
@@ -85,7 +85,7 @@ class DbService:
         config: NodeConfig,
         saved: View | None = None,
     ) -> None:
-        if saved is not None and (wrong := wrong_shards(saved, config.db.shards)):
+        if saved is not None and (wrong := describe_shard_mismatch(saved, config.db.shards)):
             raise ConfigError(wrong)
         self._env = env
         self._endpoint = endpoint
@@ -97,7 +97,7 @@ class DbService:
         self._started = False
         self._fits = True
         """Whether this node is configured with the same number of shards as its cluster."""
-        self._memory = Memory(env, self._tell_memory)
+        self._memory = MemoryMonitor(env, self._tell_memory)
         self._pins = Pins()
         self._cuts = 0
         policy = policy_of(config, env)
@@ -176,7 +176,7 @@ class DbService:
     # Membership changes
 
     def _on_view(self, view: View) -> None:
-        if wrong := wrong_shards(view, len(self._shards)):
+        if wrong := describe_shard_mismatch(view, len(self._shards)):
             # Stop serving and forwarding requests, because keys would be looked up in the wrong shards.
             self._fits = self._started = False
             self._env.fatal(wrong)
@@ -243,7 +243,10 @@ class DbService:
         match function, args:
             case "commits", [[*items]]:
                 short = self._memory.short(self._owners(view, shard.number))
-                refused = [bool(short) and isinstance(item, list) and adds(item[0], item[-1]) for item in items]
+                refused = [
+                    bool(short) and isinstance(item, list) and is_new_additive_write(item[0], item[-1])
+                    for item in items
+                ]
                 rest = [item for item, out in zip(items, refused, strict=True) if not out]
                 served = iter(await shard.serve(function, [rest], deadline_s) if rest else [])
                 return [["failed", refusal(short).to_wire()] if out else next(served) for out in refused]
@@ -254,7 +257,7 @@ class DbService:
                 owners = [*self._owners(view, shard.number)]
             case _:
                 return await shard.serve(function, args, deadline_s)
-        if (short := self._memory.short(dict.fromkeys(owners))) and adds(request, writes):
+        if (short := self._memory.short(dict.fromkeys(owners))) and is_new_additive_write(request, writes):
             raise refusal(short)
         return await shard.serve(function, args, deadline_s)
 
@@ -276,7 +279,7 @@ class DbService:
         if call.data:
             witnessed.set(call)
         now_s = asyncio.get_running_loop().time()
-        return await self._serve(number, function, args, answer_by(call.deadline_s, now_s))
+        return await self._serve(number, function, args, reply_deadline(call.deadline_s, now_s))
 
     @remote
     async def replicate(self, call: Call, number: int, message: list[Any]) -> Reply:
@@ -382,7 +385,7 @@ class DbService:
         if not self._started:
             raise Unavailable(f"db at {self._env.name} has not started or is stopping")
         now_s = asyncio.get_running_loop().time()
-        deadline_s = answer_by(call.deadline_s, now_s)
+        deadline_s = reply_deadline(call.deadline_s, now_s)
         return await self._polls.changes(container, start, end, since, min(now_s + wait_s, deadline_s), deadline_s)
 
     @remote
@@ -502,7 +505,7 @@ class DbService:
             {name for n in numbers for name in self._candidates(n)} | {self._primary(n) or "" for n in numbers}
         )
         nodes = [name for name in nodes if name in self._cls.view.online]
-        answers = await together(self._env, "db-describe", map(self._ask, nodes))
+        answers = await gather_tasks(self._env, "db-describe", map(self._ask, nodes))
         statuses = []
         for number in numbers:
             reports = [answer[number] for answer in answers if answer and answer[number]["role"] != "idle"]
@@ -525,7 +528,7 @@ class DbService:
             return []
         return cast(list[Any], reply.value)
 
-    def local(self, container: str, key: str) -> Versioned | None:
+    def local(self, container: str, key: str) -> VersionedValue | None:
         """Read an object from the local replica. Return None if there is none, or the container is not cached here."""
         holder = self.database.catalogue.known(container)
         if holder is None:
@@ -533,7 +536,7 @@ class DbService:
         shard = self._shards[self.database.shard_of(holder, key)]
         if shard.replication.role == "idle":
             return None
-        return Versioned.from_wire(shard.read(holder.physical, key, (), None))
+        return VersionedValue.from_wire(shard.read(holder.physical, key, (), None))
 
     def status(self) -> dict[str, Any]:
         """Return this node's database status, without sending any message.
@@ -651,7 +654,7 @@ def _unpack_transaction(packed: Any) -> Wanted:
         ) from None
 
 
-def _outcome(committed: Committed | GoStoreError, repeated: bool) -> list[Any]:
+def _outcome(committed: CommitResult | GoStoreError, repeated: bool) -> list[Any]:
     if isinstance(committed, GoStoreError):
         if repeated and isinstance(committed, RETRIED):
             committed.definite = False  # This attempt reached no node, but an earlier one may have taken effect.

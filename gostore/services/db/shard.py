@@ -36,12 +36,12 @@ from gostore.services.db.machine import (
     Restorer,
     ShardMachine,
     is_request,
-    is_sound,
     is_transaction_id,
+    is_well_formed,
     pack_command,
     unpack_command,
 )
-from gostore.services.db.replication import Group, Replication, ShardStatus, together
+from gostore.services.db.replication import Group, Replication, ShardStatus, gather_tasks
 from gostore.services.db.transaction import Place
 from gostore.services.db.values import read_packed
 from gostore.services.db.watches import Watches
@@ -180,7 +180,7 @@ class Shard:
     def apply(self, index: int, payload: bytes) -> Outcome:
         command = unpack_command(payload)
         kind = command[0]
-        decided = self.machine.prepared.get(command[1]) if kind == "decide" and is_sound(command) else None
+        decided = self.machine.prepared.get(command[1]) if kind == "decide" and is_well_formed(command) else None
         outcome = self.machine.apply(command, index)
         if kind in ("decide", "begin", "prepare") and outcome[0] != "error":
             self._wake()
@@ -283,7 +283,7 @@ class Shard:
                 return self._get(container, key, path_from_wire(path), at, deadline_s)
             case "commit", [request, reads, writes]:
                 return self._commit(request, reads, writes, deadline_s)
-            case "commits", [[*items]] if is_sound(["commits", items]):
+            case "commits", [[*items]] if is_well_formed(["commits", items]):
                 return self._commit_all(items, deadline_s)
             case "stale", [str(container), str(key), path]:
                 return self._stale(container, key, path_from_wire(path))
@@ -295,7 +295,7 @@ class Shard:
                 return self.coordinator.coordinate(request, parts, deadline_s)
             case ("prepare", [str(), int(), _, _]) | ("decide", [str(), bool()]) | ("drop", [str()]):
                 # Only well-formed commands may enter the log.
-                if not is_sound([function, *args]):
+                if not is_well_formed([function, *args]):
                     raise BadRequest(f"{function!r} of shard {self.number}: wrong types of arguments")
                 return self.propose([function, *args], deadline_s)
             case "decision", [transaction] if is_transaction_id(transaction):
@@ -405,7 +405,7 @@ class Shard:
         return self.read(container, key, path, None)
 
     def read(self, container: str, key: str, path: Path, at: int | None) -> list[Any]:
-        """Read from this replica's applied state, whatever its role. The result is a serialized ``Versioned``."""
+        """Read from this replica's applied state, whatever its role. The result is a serialized ``VersionedValue``."""
         index = self._snapshot_index(container, at)
         stored = self.machine.store.read(container, key, at)
         value, found = read_packed(None if stored is None else stored.packed, path)
@@ -499,7 +499,7 @@ class Shard:
         work = [numbered([position], alone(*items[position])) for position in locked]
         if free:
             work.append(numbered(free, self._propose_commits([items[position] for position in free], deadline_s)))
-        results = await together(self._env, "db-commits", work)
+        results = await gather_tasks(self._env, "db-commits", work)
         by_position = {position: outcome for pairs in results for position, outcome in pairs}
         return [by_position[position] for position in range(len(items))]
 
@@ -507,9 +507,9 @@ class Shard:
         propose_all = getattr(self.replication, "propose_all", None)
         if propose_all is None:  # Not every policy supports batches.
             work = [self._outcome_or_error(["commit", *item], deadline_s) for item in items]
-            results = await together(self._env, "db-commits", work)
+            results = await gather_tasks(self._env, "db-commits", work)
             return [_failed(result) if isinstance(result, GoStoreError) else result for result in results]
-        batches = apart(items)
+        batches = split_conflicting_commits(items)
         if self.machine.logged_size_max is None:
             batches = [[self._with_limit(first), *others] for first, *others in batches]
         elif self.machine.logged_size_max != self._context.value_size_bytes_max:
@@ -554,7 +554,7 @@ class Shard:
         return status
 
 
-def succeed(outcome: Outcome) -> int:
+def unwrap_outcome(outcome: Outcome) -> int:
     """Return the log index of a successful outcome, or raise the error that an unsuccessful one stands for."""
     match outcome:
         case ["ok", int(index)]:
@@ -573,7 +573,7 @@ def succeed(outcome: Outcome) -> int:
     raise InternalError(f"an unexpected outcome: {outcome!r:.100}")
 
 
-def apart(items: list[Any]) -> list[list[Any]]:
+def split_conflicting_commits(items: list[Any]) -> list[list[Any]]:
     """Split commits ([request, reads, writes]) into batches, in order, so that no batch writes an object twice."""
     batches: list[list[Any]] = []
     taken: set[Place] = set()

@@ -23,7 +23,7 @@ Place = tuple[str, str]
 """The identity of an object, as (container, key)."""
 
 
-class Clash(NamedTuple):
+class ValidationConflict(NamedTuple):
     """The conflict that prevents a transaction from committing. ``lock`` is true if it ends when a lock is released."""
 
     container: str
@@ -33,7 +33,7 @@ class Clash(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Held:
+class _HeldLocks:
     """The locks that one prepared transaction holds."""
 
     reads: list[Place] = field(default_factory=list)
@@ -45,7 +45,7 @@ class LockTable:
     """The shared and exclusive locks that the prepared transactions of one shard hold."""
 
     def __init__(self) -> None:
-        self._held: dict[str, _Held] = {}
+        self._held: dict[str, _HeldLocks] = {}
         self._writers: dict[Place, str] = {}
         self._readers: dict[Place, int] = {}
 
@@ -53,8 +53,10 @@ class LockTable:
         return len(self._held)
 
     def acquire(self, transaction: str, reads: Iterable[Read], writes: Iterable[Place]) -> None:
-        """Lock a transaction's reads and writes. The caller must have ruled out conflicts with :func:`find_clash`."""
-        held = self._held[transaction] = _Held(writes=list(dict.fromkeys(writes)))
+        """Lock a transaction's reads and writes. The caller must have ruled out conflicts with
+        :func:`find_validation_conflict`.
+        """
+        held = self._held[transaction] = _HeldLocks(writes=list(dict.fromkeys(writes)))
         for read in reads:
             if isinstance(read, PointRead):
                 object_id = (read.container, read.key)
@@ -101,7 +103,9 @@ class LockTable:
         )
 
 
-def find_clash(store: Store, locks: LockTable, reads: Sequence[Read], writes: Sequence[Place]) -> Clash | None:
+def find_validation_conflict(
+    store: Store, locks: LockTable, reads: Sequence[Read], writes: Sequence[Place]
+) -> ValidationConflict | None:
     """Validate a transaction: return the first conflict that prevents it from committing now, or None."""
     for read in reads:
         clash = _point_clash(store, locks, read) if isinstance(read, PointRead) else _range_clash(store, locks, read)
@@ -109,24 +113,26 @@ def find_clash(store: Store, locks: LockTable, reads: Sequence[Read], writes: Se
             return clash
     for container, key in writes:
         if len(locks) and locks.against_write(container, key):
-            return Clash(container, key, "is locked by a transaction across shards", lock=True)
+            return ValidationConflict(container, key, "is locked by a transaction across shards", lock=True)
     return None
 
 
-def _point_clash(store: Store, locks: LockTable, read: PointRead) -> Clash | None:
+def _point_clash(store: Store, locks: LockTable, read: PointRead) -> ValidationConflict | None:
     version = store.version(read.container, read.key)
     if version != read.version:
         was, now = (f"version {v}" if v else "absent" for v in (read.version, version))
-        return Clash(read.container, read.key, f"was {was} when it was read and is {now}", lock=False)
+        return ValidationConflict(read.container, read.key, f"was {was} when it was read and is {now}", lock=False)
     if locks.against_read(read.container, read.key):
-        return Clash(read.container, read.key, "is locked by a transaction across shards", lock=True)
+        return ValidationConflict(read.container, read.key, "is locked by a transaction across shards", lock=True)
     return None
 
 
-def _range_clash(store: Store, locks: LockTable, read: RangeRead) -> Clash | None:
+def _range_clash(store: Store, locks: LockTable, read: RangeRead) -> ValidationConflict | None:
     if store.fingerprint(read.container, read.start, read.end) != (read.count, read.version_max):
-        return Clash(read.container, read.start, "begins a range that has changed since it was read", lock=False)
+        return ValidationConflict(
+            read.container, read.start, "begins a range that has changed since it was read", lock=False
+        )
     locked = locks.against_range(read.container, read.start, read.end)
     if locked is not None:
-        return Clash(read.container, locked, "is locked by a transaction across shards", lock=True)
+        return ValidationConflict(read.container, locked, "is locked by a transaction across shards", lock=True)
     return None

@@ -31,7 +31,7 @@ Step = tuple[Operation, Path, bytes]
 """One write to an object: the operation, the path inside the object, and the serialized operand."""
 
 
-class Room:
+class EvaluationBudget:
     """The budget of bytes that one transaction's writes may still deserialize or create, even if discarded later."""
 
     __slots__ = ("_left", "_size_bytes_max")
@@ -66,7 +66,7 @@ def replace(operation: Operation, operand: bytes, size_bytes_max: int) -> bytes 
     return operand
 
 
-def evaluate(packed: bytes | None, steps: Sequence[Step], size_bytes_max: int, room: Room) -> bytes | None:
+def evaluate(packed: bytes | None, steps: Sequence[Step], size_bytes_max: int, room: EvaluationBudget) -> bytes | None:
     """Apply writes to a serialized object, and return the serialized result, or None if it is deleted.
 
     The result is deterministic, and the same as that of applying the steps one by one, except that the size is checked

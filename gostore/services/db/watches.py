@@ -40,9 +40,9 @@ from gostore.core.errors import (
     error_from_wire,
 )
 from gostore.env import Env
-from gostore.services.db.mvcc import Written
+from gostore.services.db.mvcc import WrittenValue
 from gostore.services.db.raft import RaftReplication
-from gostore.services.db.replication import together
+from gostore.services.db.replication import gather_tasks
 
 if TYPE_CHECKING:
     from gostore.services.db.shard import Shard
@@ -136,7 +136,7 @@ class Watches:
             name = container.rpartition("@")[0] or container
             raise NotFound(f"the container {name!r} was dropped", dropped=container)
 
-    def _collect(self, poll: Poll) -> tuple[int, int, list[Written]]:
+    def _collect(self, poll: Poll) -> tuple[int, int, list[WrittenValue]]:
         machine, number = self._shard.machine, self._shard.number
         index, skip = poll.since[number]
         if index > machine.applied:
@@ -234,7 +234,7 @@ class Polls:
     async def _run(self, poll: Poll, until_s: float, deadline_s: float) -> list[Answer]:
         shards = [self._shards[number] for number in poll.since]
         barrier_s = min(deadline_s, asyncio.get_running_loop().time() + BARRIER_S)
-        errors = await together(self._env, "db-watch", (shard.watches.admit(barrier_s) for shard in shards))
+        errors = await gather_tasks(self._env, "db-watch", (shard.watches.admit(barrier_s) for shard in shards))
         answers = [self._first(shard, poll, error) for shard, error in zip(shards, errors, strict=True)]
         if any(answer[1] is not None or answer[4] for answer in answers):
             return await self._without_gap(poll, answers)

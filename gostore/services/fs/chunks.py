@@ -1,7 +1,7 @@
 """A node's local chunks: immutable blocks of file content, named by their SHA-256 and placed by the hash ring.
 
-:class:`Holder` manages this node's chunks and protects them from unsafe removal. :class:`ChunkService` exposes it to
-other nodes as remote functions. The code that stores chunks on their owners and fetches them is in
+:class:`LocalChunks` manages this node's chunks and protects them from unsafe removal. :class:`ChunkService` exposes it
+to other nodes as remote functions. The code that stores chunks on their owners and fetches them is in
 :mod:`gostore.services.fs.replicas`.
 
 When a chunk may be removed
@@ -70,7 +70,7 @@ def checked_key(key: Any) -> str:
     raise BadRequest(f"chunk = {key!r:.100}: expected a sha256, 64 hexadecimal digits")
 
 
-class Holder:
+class LocalChunks:
     """Manages the chunks stored on this node, and rejects removals that race with a put, a pin or a copy.
 
     Other components set three callbacks. ``on_stored`` receives the key of each new chunk, and whether its sender has a
@@ -247,10 +247,10 @@ def _counted(counts: dict[str, int], key: str) -> Iterator[None]:
             del counts[key]
 
 
-class Mark(NamedTuple):
+class CollectionMark(NamedTuple):
     """A marker of one node's chunk state, taken when a garbage collection starts and checked by its sweep.
 
-    ``epoch`` and ``digest`` identify the node's view. ``number`` is its touch counter (see :meth:`Holder.mark`).
+    ``epoch`` and ``digest`` identify the node's view. ``number`` is its touch counter (see :meth:`LocalChunks.mark`).
     ``moved`` counts the copies that the node has removed since it started because their owners have them.
     """
 
@@ -261,7 +261,7 @@ class Mark(NamedTuple):
     moved: int
 
     @classmethod
-    def from_wire(cls, wire: list[int]) -> Mark:
+    def from_wire(cls, wire: list[int]) -> CollectionMark:
         return cls(*wire[: len(cls._fields)])
 
 
@@ -278,7 +278,7 @@ class ChunkService:
     def __init__(
         self,
         env: Env,
-        holder: Holder,
+        holder: LocalChunks,
         cls: ViewSource,
         incarnation: int,
         intent_known: Callable[[str], bool],
@@ -386,8 +386,10 @@ class ChunkService:
 
     @remote
     async def mark(self, call: Call) -> list[int]:
-        """Return this node's current :class:`Mark`, which a garbage collection later passes to :meth:`sweep`."""
-        return [*Mark(*self._cls.view.version, self._incarnation, self._holder.mark(), self._holder.moved)]
+        """Return this node's current :class:`CollectionMark`, which a garbage collection later passes to
+        :meth:`sweep`.
+        """
+        return [*CollectionMark(*self._cls.view.version, self._incarnation, self._holder.mark(), self._holder.moved)]
 
     @remote
     async def sweep(self, call: Call, epoch: int, digest: int, incarnation: int, mark: int, keys: list[str]) -> Any:

@@ -56,12 +56,12 @@ from typing import Any, Final, TypeVar
 from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, TooLarge
 from gostore.core.keyvalue import Entry, KeyValue, PointRead, Write
 from gostore.env import Env
-from gostore.services.fs.chunks import KEYS_MAX, Mark
+from gostore.services.fs.chunks import KEYS_MAX, CollectionMark
 from gostore.services.fs.directory import Tree
 from gostore.services.fs.header import Chunk, Header, chunks_from_value
 from gostore.services.fs.logs import ENTRIES, INTENTS
 from gostore.services.fs.lookup import MOVED
-from gostore.services.fs.losses import Lost, lost_files
+from gostore.services.fs.losses import LostFile, lost_files
 from gostore.services.fs.peers import Peers, ViewSource, gather_bounded, owners_of
 from gostore.services.fs.transactions import Transactions
 
@@ -111,7 +111,7 @@ NAMED_MAX: Final = 20
 
 
 @dataclass(slots=True)
-class Work:
+class WorkTimer:
     """Accumulates the time that a garbage collection spends on sequential requests, in order to throttle it."""
 
     seconds: float = 0.0
@@ -131,7 +131,7 @@ class Work:
 
 
 @dataclass(slots=True)
-class Collected:
+class CollectionResult:
     """The result of one garbage collection: the ``chunks``, ``bytes`` and ``intents`` that it removed.
 
     ``kept`` counts unreferenced chunks that were touched during the collection, and chunks that moved. ``unreached``
@@ -143,7 +143,7 @@ class Collected:
     kept: int = 0
     intents: int = 0
     unreached: list[str] = field(default_factory=list)
-    work: Work = field(default_factory=Work)
+    work: WorkTimer = field(default_factory=WorkTimer)
 
     def to_wire(self) -> dict[str, Any]:
         return {
@@ -204,7 +204,7 @@ class Collector:
             # Clear the flag before the collection starts, because it may miss the chunks of later requests.
             self._wanted.clear()
             self._running = True
-            result = Collected()
+            result = CollectionResult()
             try:
                 await self.collect(result)
                 unfinished = bool(result.unreached or result.kept)
@@ -225,13 +225,13 @@ class Collector:
 
     # --- collecting
 
-    async def collect(self, done: Collected | None = None) -> Collected:
+    async def collect(self, done: CollectionResult | None = None) -> CollectionResult:
         """Remove all unreferenced chunks on all nodes, and return the result.
 
         If ``done`` is given, it is updated as the collection progresses. Raises the errors of db, in which case no
         chunk was removed.
         """
-        done = Collected() if done is None else done
+        done = CollectionResult() if done is None else done
         await self._tree.ready()
         view = self._cls.view
         marks = await self._ask_all(view.online, self._mark, done)
@@ -255,14 +255,14 @@ class Collector:
         return done
 
     async def _ask_all(
-        self, nodes: Sequence[str], ask: Callable[[str, Work], Awaitable[T]], done: Collected
+        self, nodes: Sequence[str], ask: Callable[[str, WorkTimer], Awaitable[T]], done: CollectionResult
     ) -> dict[str, T]:
         """Query the nodes concurrently and return their replies by node. Add failed nodes to ``done.unreached``."""
         longest_s = 0.0  # the nodes work concurrently, so only the slowest counts
 
         async def one(node: str) -> T | None:
             nonlocal longest_s
-            work = Work()
+            work = WorkTimer()
             try:
                 answer = await ask(node, work)
             except GoStoreError:
@@ -275,16 +275,16 @@ class Collector:
         done.work.seconds += longest_s
         return {node: answer for node, answer in zip(nodes, answers, strict=True) if answer is not None}
 
-    async def _mark(self, node: str, work: Work) -> Mark:
+    async def _mark(self, node: str, work: WorkTimer) -> CollectionMark:
         view = self._cls.view
         with work.question():
             reply = await self._peers.call(node, "chunks", "mark", timeout_s=NODE_TIMEOUT_S)
-        mark = Mark.from_wire(reply.value)
+        mark = CollectionMark.from_wire(reply.value)
         if (mark.epoch, mark.digest) != view.version:
             raise Fenced(f"{node} has the view of epoch {mark.epoch}, not {view.epoch}")
         return mark
 
-    async def _sweep(self, node: str, mark: Mark, loose: list[str], done: Collected) -> None:
+    async def _sweep(self, node: str, mark: CollectionMark, loose: list[str], done: CollectionResult) -> None:
         for first in range(0, len(loose), KEYS_MAX):
             keys = loose[first : first + KEYS_MAX]
             try:
@@ -299,7 +299,7 @@ class Collector:
             done.bytes += size_bytes
             done.kept += len(keys) - removed
 
-    async def _names(self, node: str, work: Work, *, arriving: bool = False) -> list[str]:
+    async def _names(self, node: str, work: WorkTimer, *, arriving: bool = False) -> list[str]:
         """Fetch the keys of all chunks that ``node`` holds. With ``arriving``, include those being stored."""
         keys: list[str] = []
         while True:
@@ -310,10 +310,10 @@ class Collector:
             if len(reply.value) < KEYS_MAX:
                 return keys
 
-    async def _intents(self, work: Work) -> list[Entry]:
+    async def _intents(self, work: WorkTimer) -> list[Entry]:
         return [entry async for entry in self.scan(INTENTS, work)]
 
-    async def _referenced(self, intents: Sequence[Entry], work: Work) -> frozenset[str]:
+    async def _referenced(self, intents: Sequence[Entry], work: WorkTimer) -> frozenset[str]:
         """Return the keys of all chunks that these intents or any header reference.
 
         For safety, the intents must have been read before this scans the headers (see the module docstring).
@@ -348,7 +348,7 @@ class Collector:
             return False
         return True
 
-    async def lost_files(self) -> list[Lost]:
+    async def lost_files(self) -> list[LostFile]:
         """Return the files that have a chunk known to be corrupt on every node that holds it."""
         chunks: dict[str, list[str]] = {}
         view = self._cls.view
@@ -356,9 +356,9 @@ class Collector:
         for node, keys in zip(view.online, answers, strict=True):
             for key in keys:
                 chunks.setdefault(key, []).append(node)
-        return await lost_files(self.scan(ENTRIES, Work()), chunks) if chunks else []
+        return await lost_files(self.scan(ENTRIES, WorkTimer()), chunks) if chunks else []
 
-    async def files_elsewhere(self) -> list[Lost]:
+    async def files_elsewhere(self) -> list[LostFile]:
         """Return the files that need a chunk of which no online node has an intact copy.
 
         Offline members may still have these chunks. Raises ``Unavailable`` if a node does not reply, and the errors of
@@ -366,7 +366,7 @@ class Collector:
         """
         intact: dict[str, None] = {}
         damaged: dict[str, list[str]] = {}
-        work = Work()
+        work = WorkTimer()
         for node in self._cls.view.online:
             corrupt_keys = (await self._peers.call(node, "chunks", "lost", True, timeout_s=NODE_TIMEOUT_S)).value
             bad = dict.fromkeys(corrupt_keys)
@@ -397,7 +397,7 @@ class Collector:
         answer: list[bool] = reply.value
         return answer
 
-    async def scan(self, container: str, work: Work) -> AsyncIterator[Entry]:
+    async def scan(self, container: str, work: WorkTimer) -> AsyncIterator[Entry]:
         """Yield all entries of a db container, reading them page by page and adding the time to ``work``."""
         start: str | None = ""
         limit = SCAN_PAGE
@@ -430,7 +430,7 @@ class Collector:
         - ``unreached``: nodes that did not reply.
         """
         await self._tree.ready()
-        view, work = self._cls.view, Work()
+        view, work = self._cls.view, WorkTimer()
         holders: dict[str, list[str]] = {}
         unreached: list[str] = []
         for node in view.online:
@@ -441,7 +441,7 @@ class Collector:
                 unreached.append(node)
         intents = await self._intents(work)
         announced = frozenset(chunk.key for entry in intents for chunk in _intent_chunks(entry))
-        census = Census()
+        census = EntryCounter()
         async for entry in self.scan(ENTRIES, work):
             census.add(entry)
         lost = [key for key in census.chunks if key not in holders]
@@ -470,7 +470,7 @@ def _pause_s(attempt: int) -> float:
     return min(first_s * 2 ** (attempt - 1), most_s) if attempt < COLLECT_ATTEMPTS_MAX else COLLECT_REST_S
 
 
-class Census:
+class EntryCounter:
     """Counts files, directories and chunks during a scan of the ``fs`` container, and detects dangling entries."""
 
     def __init__(self) -> None:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from gostore.comm.transport import look_after
+from gostore.comm.transport import enable_keepalive
 
 REQUESTS_MAX: Final = 256
 """Maximum number of concurrent HTTP requests; further ones get status 503. Each upload buffers a few chunks."""
@@ -42,7 +42,7 @@ class BoundedServer(web.Server):
 
     def connection_made(self, handler: Any, transport: asyncio.Transport) -> None:
         super().connection_made(handler, transport)
-        look_after(transport)
+        enable_keepalive(transport)
         self._transports[handler] = transport
         self._idle[handler] = self._loop.time()
         if len(self._transports) > self._connections_max:

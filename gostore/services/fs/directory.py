@@ -55,16 +55,16 @@ from gostore.core.errors import (
     TooLarge,
     Unavailable,
 )
-from gostore.core.keyvalue import LocalKeyValue, PointRead, Read, Versioned, Write
+from gostore.core.keyvalue import LocalKeyValue, PointRead, Read, VersionedValue, Write
 from gostore.services.fs import path as paths
 from gostore.services.fs.attributes import ALWAYS, NONE_SET, Attributes, Condition
 from gostore.services.fs.header import DEFAULT_TYPE, Content, Header, check
 from gostore.services.fs.logs import ENTRIES, INTENTS, ROOT_ID, SEPARATOR, entry_key, own_key
-from gostore.services.fs.lookup import Lookup, Making
-from gostore.services.fs.removal import REMOVE_PAGE, Removed, remove
+from gostore.services.fs.lookup import PathResolver, PendingDirectories
+from gostore.services.fs.removal import REMOVE_PAGE, RemovalProgress, remove
 from gostore.services.fs.transactions import ClientRequest, Transactions
 
-__all__ = ["ENTRIES", "INTENTS", "REMOVE_PAGE", "Listing", "Removed", "Tree", "entry_key", "own_key"]
+__all__ = ["ENTRIES", "INTENTS", "REMOVE_PAGE", "Listing", "RemovalProgress", "Tree", "entry_key", "own_key"]
 
 T = TypeVar("T")
 Consume = Callable[[], Awaitable[tuple[list[Read], list[Write]]]]
@@ -89,7 +89,7 @@ class Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class EntryLookup:
     """The result of looking up the directory entry for a path other than the root.
 
     ``directory_id`` identifies the parent directory. ``header`` is None if the entry does not exist, and ``version`` is
@@ -99,7 +99,7 @@ class Found:
     directory_id: str
     header: Header | None
     version: int
-    making: Making | None = None
+    making: PendingDirectories | None = None
 
 
 class Tree:
@@ -114,7 +114,7 @@ class Tree:
     ) -> None:
         self.kv = kv
         self.transactions = transactions
-        self.lookup = Lookup(kv, transactions)
+        self.lookup = PathResolver(kv, transactions)
         self._path_size_bytes_max = path_size_bytes_max
         self._keep = keep
         self._ready = False
@@ -155,7 +155,7 @@ class Tree:
         assert entry.header is not None, "entry() raises"
         return entry.header, entry.directory_id
 
-    async def find_local(self, path: str, local: Callable[[str, str], Versioned | None]) -> Header | None:
+    async def find_local(self, path: str, local: Callable[[str, str], VersionedValue | None]) -> Header | None:
         """Return the header at ``path`` from this node's own replica of its shard, or None if it is not there.
 
         ``local(container, key)`` reads that replica, and returns None if the node does not hold the shard.
@@ -171,7 +171,7 @@ class Tree:
             return Header(paths.ROOT, _mtime(stored), directory_id=ROOT_ID)
         return Header.from_value(paths.join(names), stored.value)
 
-    async def entry(self, names: tuple[str, ...], *, absent: bool = False, create: bool = False) -> Found:
+    async def entry(self, names: tuple[str, ...], *, absent: bool = False, create: bool = False) -> EntryLookup:
         """Look up the entry at the non-root path ``names``, without retrying after a conflict.
 
         With ``absent``, a missing entry is not an error. With ``create``, missing parent directories are not an error
@@ -179,23 +179,23 @@ class Tree:
         ``Conflict``.
         """
 
-        async def read(directory_id: str) -> Found:
+        async def read(directory_id: str) -> EntryLookup:
             stored = await self.kv.get(ENTRIES, entry_key(directory_id, names[-1]))
             header = Header.from_value(paths.join(names), stored.value) if stored.found else None
             if header is None and not absent:
                 await self.lookup.own_version(directory_id, names[:-1], trust=False)
                 raise NotFound(f"{paths.join(names)} does not exist")
-            return Found(directory_id, header, stored.version)
+            return EntryLookup(directory_id, header, stored.version)
 
         if not create:
             return await self.lookup.at(names[:-1], read)
         existing, making = await self.lookup.at_or_making(names[:-1], read)
         if making is not None:
-            return Found(making.directory_id, None, 0, making)
+            return EntryLookup(making.directory_id, None, 0, making)
         assert existing is not None, "it was read"
         return existing
 
-    async def guard(self, found: Found, names: tuple[str, ...]) -> tuple[list[Read], list[Write]]:
+    async def guard(self, found: EntryLookup, names: tuple[str, ...]) -> tuple[list[Read], list[Write]]:
         """Return the extra reads and writes that a transaction needs to safely create or change an entry.
 
         They verify that the lookup result ``found`` is still current, and create any missing parent directories. The
@@ -210,7 +210,7 @@ class Tree:
             reads.append(PointRead(ENTRIES, own_key(found.directory_id), own))
         return reads, []
 
-    def made(self, found: Found) -> None:
+    def made(self, found: EntryLookup) -> None:
         """Cache the parent directories that a transaction built with :meth:`guard` has created. Call it on commit."""
         if found.making is not None:
             self.lookup.made(found.making)
@@ -266,14 +266,18 @@ class Tree:
         await self.ready()
         return await self.retry(lambda: self.lookup.at(names, _same), names)
 
-    async def folder(self, names: tuple[str, ...]) -> Found:
+    async def folder(self, names: tuple[str, ...]) -> EntryLookup:
         """Look up the directory in which new entries will be created, or plan its creation if it is missing.
 
         Does not retry. Raises ``NotADirectory`` or ``Conflict``.
         """
         await self.ready()
         directory_id, making = await self.lookup.at_or_making(names, _same)
-        return Found(directory_id or "", None, 0) if making is None else Found(making.directory_id, None, 0, making)
+        return (
+            EntryLookup(directory_id or "", None, 0)
+            if making is None
+            else EntryLookup(making.directory_id, None, 0, making)
+        )
 
     async def directory_for(self, names: tuple[str, ...], condition: Condition, *, repeated: bool = False) -> str:
         """Return the ID of the parent directory of the file ``names``, or the root's ID if it is missing.
@@ -294,7 +298,7 @@ class Tree:
             check(condition, paths.join(names), None)
             return ROOT_ID
 
-    async def entry_for(self, names: tuple[str, ...], condition: Condition) -> Found:
+    async def entry_for(self, names: tuple[str, ...], condition: Condition) -> EntryLookup:
         """Look up the entry that an operation is about to create or replace, without retrying after a conflict.
 
         Missing parent directories are planned for creation with the entry. If ``condition`` requires the entry to
@@ -368,7 +372,7 @@ class Tree:
     async def mkdir_all(
         self, wanted: Mapping[str, Attributes], request: ClientRequest | None = None
     ) -> dict[str, Header]:
-        """Create many directories and their missing parents in one transaction (see :meth:`Lookup.make_all`).
+        """Create many directories and their missing parents in one transaction (see :meth:`PathResolver.make_all`).
 
         Returns the headers, by path, of the requested directories that now exist. The caller must create the others
         individually.
@@ -531,8 +535,13 @@ class Tree:
         return await self.retry(attempt, names)
 
     async def remove(
-        self, path: str, *, recursive: bool = False, removed: Removed | None = None, condition: Condition = ALWAYS
-    ) -> Removed:
+        self,
+        path: str,
+        *,
+        recursive: bool = False,
+        removed: RemovalProgress | None = None,
+        condition: Condition = ALWAYS,
+    ) -> RemovalProgress:
         """Remove a file or directory; see :func:`gostore.services.fs.removal.remove`."""
         return await remove(self, path, recursive=recursive, removed=removed, condition=condition)
 
@@ -565,6 +574,6 @@ def _written_by(write_id: str, header: Header | None) -> Header | None:
     return next((version for version in versions if version.write_id == write_id), None)
 
 
-def _mtime(own: Versioned) -> int:
+def _mtime(own: VersionedValue) -> int:
     value: Any = own.value
     return int(value["mtime"]) if isinstance(value, dict) and isinstance(value.get("mtime"), int) else 0

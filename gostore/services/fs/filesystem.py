@@ -41,26 +41,26 @@ from gostore.core.errors import (
     NotSupported,
     Unavailable,
 )
-from gostore.core.keyvalue import LocalKeyValue, Versioned
+from gostore.core.keyvalue import LocalKeyValue, VersionedValue
 from gostore.core.tokens import token_of
 from gostore.env import Env
 from gostore.services.fs import renames
 from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
-from gostore.services.fs.chunks import KEYS_MAX, Blobs, ChunkService, Holder
+from gostore.services.fs.chunks import KEYS_MAX, Blobs, ChunkService, LocalChunks
 from gostore.services.fs.collector import Collector
-from gostore.services.fs.directory import Removed, Tree
+from gostore.services.fs.directory import RemovalProgress, Tree
 from gostore.services.fs.header import Chunk, Header, check_type
 from gostore.services.fs.healing import Healer
 from gostore.services.fs.intents import Intents
 from gostore.services.fs.joint_read import read_together
-from gostore.services.fs.losses import damaged
+from gostore.services.fs.losses import damaged_file_error
 from gostore.services.fs.peers import ViewSource, gather_bounded, owners_of
 from gostore.services.fs.repair import Repair
-from gostore.services.fs.replicas import Replicas, by_holders
-from gostore.services.fs.room import UNCOUNTED_BYTES, Room
+from gostore.services.fs.replicas import Replicas, group_by_holders
+from gostore.services.fs.room import UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.scrubber import Scrubber
 from gostore.services.fs.transactions import ClientRequest, Transactions
-from gostore.services.fs.uploads import Sessions, Workshop, WritePosition, Writer
+from gostore.services.fs.uploads import UploadSessions, WritePosition, Writer, WriterContext
 
 READ_ATTEMPTS_MAX: Final = 4
 """Maximum attempts to read a file whose chunks are garbage-collected mid-read because it was overwritten."""
@@ -69,7 +69,7 @@ READ_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 CHUNKS_AHEAD: Final = 4
 """Number of chunks that one read fetches concurrently."""
 
-LocalReplica = Callable[[str, str], Versioned | None]
+LocalReplica = Callable[[str, str], VersionedValue | None]
 """A function that reads ``(container, key)`` from this node's replica of the shard, or returns None without one."""
 
 
@@ -100,7 +100,7 @@ class FileSystem:
         self.tree = Tree(
             kv, self._transactions, path_size_bytes_max=config.fs.path_size_bytes_max, keep=config.fs.versions_kept
         )  # fmt: skip
-        self.holder = Holder(env, blobs, lambda: cls.view.epoch)
+        self.holder = LocalChunks(env, blobs, lambda: cls.view.epoch)
         self.replicas = Replicas(env, endpoint, cls, self.holder)
         self.intents = Intents(env.name, kv, self._transactions)
         self.collector = Collector(env, endpoint, cls, kv, self.tree, self._transactions)
@@ -109,13 +109,13 @@ class FileSystem:
         self.holder.on_corrupt = self.healer.heal
         self.repair = Repair(env, endpoint, cls, self.holder, self.replicas, self.healer, in_flight_max=in_flight_max)
         self.scrubber = Scrubber(self.holder, config.fs.scrub_interval_s)
-        self._room = Room(config.fs.chunk_size_bytes)
+        self._room = TransferBudget(config.fs.chunk_size_bytes)
         # These reads have a separate memory budget: they finish on their own, and must not wait for slow clients.
-        self._reads = Room(READ_SIZE_BYTES_MAX)
-        self.shop = Workshop(
+        self._reads = TransferBudget(READ_SIZE_BYTES_MAX)
+        self.shop = WriterContext(
             env, config.fs, self._transactions, self.tree, self.intents, self.replicas, self.collector, self._room
         )
-        self.sessions = Sessions(self.shop)
+        self.sessions = UploadSessions(self.shop)
         self._transactions.on_sealed = self.holder.on_loose = self.collector.want
         self.replicas.on_abandoned = self.collector.want_twice
         endpoint.register(
@@ -256,8 +256,8 @@ class FileSystem:
             raise IsADirectory(f"{header.path} is a directory; list it")
         return _version(header, version) if version else header
 
-    async def remove(self, path: str, *, recursive: bool = False, condition: Condition = ALWAYS) -> Removed:
-        removed = Removed()
+    async def remove(self, path: str, *, recursive: bool = False, condition: Condition = ALWAYS) -> RemovalProgress:
+        removed = RemovalProgress()
         try:
             await self.tree.remove(path, recursive=recursive, removed=removed, condition=condition)
         except GoStoreError as error:
@@ -387,7 +387,7 @@ class FileSystem:
             if missing:
                 lacking += missing
                 incomplete[key] = holders
-        for names, batch in by_holders(incomplete):
+        for names, batch in group_by_holders(incomplete):
             await self.replicas.spread_now(batch, names)
         return lacking
 
@@ -405,7 +405,7 @@ class FileSystem:
         try:
             return await self._fetch(content.covering(offset, size))
         except Corrupt as error:
-            raise damaged(header.path, error) from None
+            raise damaged_file_error(header.path, error) from None
 
     async def _fetch(self, parts: Sequence[tuple[Chunk, int, int]]) -> bytes:
         """Fetch the chunk ranges ``(chunk, from, to)`` concurrently, and return their bytes concatenated in order."""

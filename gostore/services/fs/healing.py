@@ -16,7 +16,7 @@ from typing import Final
 
 from gostore.core.errors import Corrupt, GoStoreError
 from gostore.env import Env
-from gostore.services.fs.chunks import Holder
+from gostore.services.fs.chunks import LocalChunks
 from gostore.services.fs.peers import gather_bounded
 from gostore.services.fs.replicas import Replicas
 
@@ -32,7 +32,7 @@ class Healer:
     ``found`` and ``healed`` count the corrupt copies detected and replaced since the node started.
     """
 
-    def __init__(self, env: Env, holder: Holder, replicas: Replicas) -> None:
+    def __init__(self, env: Env, holder: LocalChunks, replicas: Replicas) -> None:
         self._env = env
         self._holder = holder
         self._replicas = replicas

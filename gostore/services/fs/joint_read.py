@@ -24,7 +24,7 @@ FILES_MAX: Final = 256
 """Maximum number of files in one batched read."""
 
 
-async def headers_of(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str, Header]:
+async def read_file_headers(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str, Header]:
     """Return the headers of the files ``wanted`` in ``folder``, by name, omitting missing names and directories.
 
     Raises ``NotFound``, ``NotADirectory`` and the errors of db.
@@ -48,7 +48,7 @@ async def headers_of(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str
     return {name: header for name, header in headers.items() if not header.is_directory}
 
 
-async def contents_of(replicas: Replicas, headers: Sequence[Header]) -> list[bytes | None]:
+async def fetch_file_contents(replicas: Replicas, headers: Sequence[Header]) -> list[bytes | None]:
     """Return the whole content of each file, or None for a file of which a chunk is currently unavailable."""
     chunks = await replicas.fetch_some([chunk for header in headers for chunk in header.chunks])
     contents: list[bytes | None] = []
@@ -72,7 +72,7 @@ async def read_together(
     Returns ``(header, content)`` for each name, or None if the client must read that file individually.
     """
     try:
-        headers = await headers_of(tree, folder, names)
+        headers = await read_file_headers(tree, folder, names)
     except GoStoreError:
         return [None] * len(names)
     chosen: dict[str, Header] = {}
@@ -82,7 +82,7 @@ async def read_together(
         if header is not None and name not in chosen and header.size <= budget:
             chosen[name] = header
             budget -= header.size
-    contents = await contents_of(replicas, list(chosen.values()))
+    contents = await fetch_file_contents(replicas, list(chosen.values()))
     files = {
         name: (header, data) for (name, header), data in zip(chosen.items(), contents, strict=True) if data is not None
     }

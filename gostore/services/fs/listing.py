@@ -43,7 +43,7 @@ LOOKED_UP_AT_ONCE: Final = 16
 """Maximum number of concurrent path lookups for directories whose IDs a listing request did not supply."""
 
 
-class Unlisted(NamedTuple):
+class PendingListing(NamedTuple):
     """A directory that remains to be listed, from the entry ``start``. ``directory_id`` is empty if it is unknown."""
 
     path: str
@@ -51,7 +51,7 @@ class Unlisted(NamedTuple):
     start: str = ""
 
 
-def is_unlisted(wire: Any) -> bool:
+def is_pending_listing(wire: Any) -> bool:
     return isinstance(wire, list) and [*map(type, wire)] == [str, str, str]
 
 
@@ -69,7 +69,7 @@ def entry_of(name: str, value: Any) -> list[Any]:
     return [*about, value["size"], stamp_wall_ms(value["mtime"]), value["checksum"]]
 
 
-async def list_together(tree: Tree, places: Sequence[Unlisted]) -> dict[str, Any]:
+async def list_together(tree: Tree, places: Sequence[PendingListing]) -> dict[str, Any]:
     """List the directories ``places`` and the subdirectories that this node leads, until a size or time limit.
 
     In the result, ``folders`` holds ``[path, entries]`` pairs, where ``entries`` is null if the directory does not
@@ -78,7 +78,7 @@ async def list_together(tree: Tree, places: Sequence[Unlisted]) -> dict[str, Any
     listed: list[list[Any]] = []
     budget = ENTRIES_MAX
     waiting = deque(places)
-    others: list[Unlisted] = []
+    others: list[PendingListing] = []
     loop = asyncio.get_running_loop()
     end_s = loop.time() + ANSWER_S
     while waiting and budget > 0 and loop.time() < end_s:
@@ -99,10 +99,12 @@ async def list_together(tree: Tree, places: Sequence[Unlisted]) -> dict[str, Any
     return {"folders": listed, "left": [list(directory) for directory in (*waiting, *others)]}
 
 
-def _entries(directory: Unlisted, rows: Sequence[tuple[str, int, bytes]]) -> tuple[list[list[Any]], list[Unlisted]]:
+def _entries(
+    directory: PendingListing, rows: Sequence[tuple[str, int, bytes]]
+) -> tuple[list[list[Any]], list[PendingListing]]:
     """Convert scanned db rows to listing entries, and also return the subdirectories. Raises ``Corrupt``."""
     entries: list[list[Any]] = []
-    below: list[Unlisted] = []
+    below: list[PendingListing] = []
     base, skip = directory.path.rstrip("/"), len(own_key(directory.directory_id))
     for key, _, packed in rows:
         if not (name := key[skip:]):
@@ -115,12 +117,14 @@ def _entries(directory: Unlisted, rows: Sequence[tuple[str, int, bytes]]) -> tup
             raise
         if entry[0] == "dir":
             header = Header.from_value(f"{base}/{name}", value)
-            below.append(Unlisted(header.path, header.directory_id))
+            below.append(PendingListing(header.path, header.directory_id))
         entries.append(entry)
     return entries, below
 
 
-async def _read(tree: Tree, directories: Sequence[Unlisted], limit: int) -> list[tuple[Unlisted, Rows | None]]:
+async def _read(
+    tree: Tree, directories: Sequence[PendingListing], limit: int
+) -> list[tuple[PendingListing, Rows | None]]:
     """Scan one page of each directory, and return pairs of the directory (with its ID resolved) and its rows.
 
     The rows are None if ``limit`` was exhausted before that directory, and empty if it does not exist.
@@ -133,7 +137,7 @@ async def _read(tree: Tree, directories: Sequence[Unlisted], limit: int) -> list
     return pages
 
 
-async def _scan(tree: Tree, directories: Sequence[Unlisted], limit: int) -> list[Rows | None]:
+async def _scan(tree: Tree, directories: Sequence[PendingListing], limit: int) -> list[Rows | None]:
     keys = [(prefix := own_key(directory.directory_id), prefix + directory.start) for directory in directories]
     while True:
         try:
@@ -144,10 +148,10 @@ async def _scan(tree: Tree, directories: Sequence[Unlisted], limit: int) -> list
             limit //= 2
 
 
-async def _look_up(tree: Tree, directory: Unlisted) -> tuple[Unlisted, Rows]:
+async def _look_up(tree: Tree, directory: PendingListing) -> tuple[PendingListing, Rows]:
     names = tree.parts(directory.path)
 
-    async def read(directory_id: str) -> tuple[Unlisted, Rows]:
+    async def read(directory_id: str) -> tuple[PendingListing, Rows]:
         known = directory._replace(directory_id=directory_id)
         (part,) = await _scan(tree, [known], ENTRIES_MAX)
         assert part is not None, "the limit always admits the first directory"

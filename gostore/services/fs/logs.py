@@ -47,7 +47,7 @@ def own_key(directory_id: str) -> str:
     return f"{directory_id}{SEPARATOR}"
 
 
-class Logs:
+class NamespaceShards:
     """Maps file system keys and paths to db shards ("logs"), and generates IDs and keys that fall in a given shard.
 
     It does no I/O. Its only state is a cache of generated IDs.

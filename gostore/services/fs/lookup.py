@@ -36,7 +36,7 @@ MADE_TOGETHER: Final = 128
 """Maximum number of directories created in one transaction. At two writes each, this is well below db's limit."""
 
 
-class _Missing(NotFound):
+class _MissingDirectory(NotFound):
     """Raised during path resolution if the directory ``names[:depth + 1]`` is missing from its parent ``parent_id``.
 
     ``moves`` is the version of the rename counter at the time of the lookup.
@@ -50,11 +50,11 @@ class _Missing(NotFound):
 
 
 @dataclass(frozen=True, slots=True)
-class Making:
+class PendingDirectories:
     """The reads and writes that create missing parent directories in the same transaction as their first entry.
 
     A failed write therefore leaves no empty directories. ``links`` holds ``(parent ID, name, ID)`` for each directory.
-    For ``moves``, see :attr:`Lookup.moves`.
+    For ``moves``, see :attr:`PathResolver.moves`.
     """
 
     reads: tuple[Read, ...]
@@ -68,7 +68,7 @@ class Making:
         return self.links[-1][2]
 
 
-class Lookup:
+class PathResolver:
     """Resolves paths to directory IDs on one node, using an LRU cache that directory renames invalidate."""
 
     def __init__(self, kv: KeyValue, transactions: Transactions) -> None:
@@ -92,7 +92,7 @@ class Lookup:
         """
         try:
             return await self._at(names, job)
-        except _Missing as missing:
+        except _MissingDirectory as missing:
             raise NotFound(missing.message) from None
 
     async def _at(self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]) -> T:
@@ -112,14 +112,14 @@ class Lookup:
 
     async def at_or_making(
         self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]
-    ) -> tuple[T | None, Making | None]:
+    ) -> tuple[T | None, PendingDirectories | None]:
         """Like :meth:`at`, but plan the creation of the directory and its parents if they are missing.
 
         Returns ``(result, None)`` if the directory exists, and otherwise ``(None, plan)``.
         """
         try:
             return await self._at(names, job), None
-        except _Missing as missing:
+        except _MissingDirectory as missing:
             parent_id, depth = missing.parent_id, missing.depth
             while len(names) - depth > MADE_TOGETHER:  # too many for one transaction
                 pending = await self._making(names[: depth + MADE_TOGETHER], parent_id, depth, missing.moves)
@@ -128,7 +128,7 @@ class Lookup:
                 parent_id, depth = pending.directory_id, depth + MADE_TOGETHER
             return None, await self._making(names, parent_id, depth, missing.moves)
 
-    async def _making(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> Making:
+    async def _making(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> PendingDirectories:
         """Plan the creation of the nested directories from ``names[:depth + 1]`` down to ``names``.
 
         Raises ``Conflict`` if their parent has been removed.
@@ -141,9 +141,9 @@ class Lookup:
             header = self.new_directory(names[: last + 1], parent_id, NONE_SET, writes)
             links.append((parent_id, names[last], header.directory_id))
             parent_id = header.directory_id
-        return Making(reads, tuple(writes), tuple(links), moves)
+        return PendingDirectories(reads, tuple(writes), tuple(links), moves)
 
-    def made(self, making: Making) -> None:
+    def made(self, making: PendingDirectories) -> None:
         """Cache the links of newly created directories, after the transaction for ``making`` has committed."""
         for link in making.links:
             self._remember(*link, making.moves)
@@ -195,7 +195,7 @@ class Lookup:
                 directory_id, depth = header.directory_id, depth + 1
             else:
                 await self.own_version(directory_id, here[:-1], trust=False)
-                raise _Missing(names, directory_id, depth, moves)
+                raise _MissingDirectory(names, directory_id, depth, moves)
         return directory_id
 
     async def make_all(

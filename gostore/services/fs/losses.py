@@ -16,7 +16,7 @@ from gostore.services.fs.header import Header
 ACTION: Final = "restore it from a backup, or delete it"
 
 
-class Lost(NamedTuple):
+class LostFile(NamedTuple):
     """A file version that cannot be read because one of its chunks is corrupt or missing on all nodes.
 
     ``version`` is the number of a previous version, or 0 for the newest. ``nodes`` lists the nodes with corrupt copies.
@@ -29,10 +29,15 @@ class Lost(NamedTuple):
     def to_wire(self) -> dict[str, Any]:
         what = f"version {self.version} of {self.path}" if self.version else self.path
         action = "delete the former versions of this file" if self.version else ACTION
-        return {**self._asdict(), "nodes": list(self.nodes), "reason": f"{what} {why(self.nodes)}", "action": action}
+        return {
+            **self._asdict(),
+            "nodes": list(self.nodes),
+            "reason": f"{what} {describe_loss(self.nodes)}",
+            "action": action,
+        }
 
 
-def why(nodes: Sequence[str]) -> str:
+def describe_loss(nodes: Sequence[str]) -> str:
     """Return the reason for a loss, such as ``is damaged on n1, n2 and n3``.
 
     ``nodes`` lists the nodes with a corrupt copy. If it is empty, no node has a copy at all.
@@ -41,13 +46,13 @@ def why(nodes: Sequence[str]) -> str:
     return f"is damaged on {', '.join(first)}{' and ' if first else ''}{last}" if nodes else "is missing on all nodes"
 
 
-def damaged(path: str, error: Corrupt) -> Corrupt:
+def damaged_file_error(path: str, error: Corrupt) -> Corrupt:
     """Convert the ``Corrupt`` error of a chunk into one that names the file ``path`` and suggests a remedy."""
     nodes = error.details.get("nodes", ())
-    return Corrupt(f"{path} {why(nodes)}: {ACTION}", path=path, nodes=nodes)
+    return Corrupt(f"{path} {describe_loss(nodes)}: {ACTION}", path=path, nodes=nodes)
 
 
-async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequence[str]]) -> list[Lost]:
+async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequence[str]]) -> list[LostFile]:
     """Return the file versions that need lost chunks, sorted by path.
 
     ``entries`` yields all headers. ``chunks`` maps each lost chunk to the nodes that have a corrupt copy.
@@ -66,7 +71,7 @@ async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequenc
             if any(chunk.key in chunks for chunk in revision.chunks):
                 version = 0 if revision is header else revision.version
                 affected.append((directory_id, name, version, tuple(sorted(nodes))))
-    return sorted(Lost(_path(parents, where, name), version, nodes) for where, name, version, nodes in affected)
+    return sorted(LostFile(_path(parents, where, name), version, nodes) for where, name, version, nodes in affected)
 
 
 def _path(homes: Mapping[str, tuple[str, str]], directory_id: str, name: str) -> str:

@@ -45,7 +45,7 @@ A higher value is faster if latency is high. A lower value saves memory: each ta
 
 
 @dataclass(slots=True)
-class Removed:
+class RemovalProgress:
     """The progress of a removal: the number of ``entries`` removed, and whether any of them had ``chunks``."""
 
     entries: int = 0
@@ -72,8 +72,13 @@ class _Link:
 
 
 async def remove(
-    tree: Tree, path: str, *, recursive: bool = False, removed: Removed | None = None, condition: Condition = ALWAYS
-) -> Removed:
+    tree: Tree,
+    path: str,
+    *,
+    recursive: bool = False,
+    removed: RemovalProgress | None = None,
+    condition: Condition = ALWAYS,
+) -> RemovalProgress:
     """Remove a file or directory, and return how much was removed.
 
     Raises ``NotFound``, ``NotEmpty`` (nothing was removed), or ``BadRequest`` for the root. If a recursive removal
@@ -83,7 +88,7 @@ async def remove(
     if not names:
         raise BadRequest("the root cannot be deleted; delete its contents instead")
     await tree.ready()
-    removed = Removed() if removed is None else removed
+    removed = RemovalProgress() if removed is None else removed
     moves = 0
 
     async def attempt() -> _Link | None:
@@ -106,7 +111,7 @@ async def remove(
         if any(entry.key != own_key(link.id) for entry in page.entries):
             raise NotEmpty(f"{link.path} is not empty; delete it recursively, or delete its contents first")
         batch = _Batch()
-        batch.add(_Seen(link, (), (), page.ranges, whole=True))
+        batch.add(_ScannedPage(link, (), (), page.ranges, whole=True))
         await batch.commit(tree, removed)
         return None
 
@@ -117,7 +122,7 @@ async def remove(
 
 
 @dataclass(slots=True)
-class _Seen:
+class _ScannedPage:
     """The first page of a directory's entries, as scanned by a recursive removal.
 
     ``below`` holds its subdirectories. ``whole`` means that there is no further page. ``entered`` means that the
@@ -140,9 +145,9 @@ class _Batch:
     reads: list[Read] = field(default_factory=list)
     writes: list[Write] = field(default_factory=list)
     directories: dict[str, _Link] = field(default_factory=dict)
-    removed: Removed = field(default_factory=Removed)
+    removed: RemovalProgress = field(default_factory=RemovalProgress)
 
-    def add(self, seen: _Seen) -> None:
+    def add(self, seen: _ScannedPage) -> None:
         """Add the files of a page to the batch, and the directory itself if the page is complete.
 
         The page's subdirectories must already be in the batch.
@@ -158,7 +163,7 @@ class _Batch:
             self.directories[link.key] = link
             self.removed.count(chunks=False)
 
-    async def commit(self, tree: Tree, removed: Removed) -> None:
+    async def commit(self, tree: Tree, removed: RemovalProgress) -> None:
         """Commit the batch and add its counts to ``removed``. Raises ``Conflict`` if it had no effect."""
         await tree.transactions.commit(self.reads, self.writes)
         for link in self.directories.values():
@@ -171,7 +176,7 @@ def _has_chunks(header: Header) -> bool:
     return any(True for _ in header.referenced())
 
 
-async def _remove_tree(tree: Tree, top: _Link, moves: int, removed: Removed) -> None:
+async def _remove_tree(tree: Tree, top: _Link, moves: int, removed: RemovalProgress) -> None:
     """Remove the directory ``top`` recursively, stopping early if it is removed or moved concurrently.
 
     ``moves`` is the version of the rename counter from before ``top`` was looked up. If it is stale, the first round
@@ -208,14 +213,14 @@ class _Walk:
 
     tree: Tree
     top: _Link
-    removed: Removed
+    removed: RemovalProgress
     most: int
     moves: int
     batch: _Batch = field(default_factory=_Batch)
 
     async def run(self) -> None:
         """Traverse the tree and commit the removals. The stack holds at most one page per level."""
-        stack: list[_Link | _Seen] = [self.top]
+        stack: list[_Link | _ScannedPage] = [self.top]
         while stack:
             item = stack.pop()
             if isinstance(item, _Link):
@@ -241,7 +246,7 @@ class _Walk:
                 self.batch = _Batch()
                 self.most = min(2 * self.most, REMOVE_PAGE)
 
-    async def _look(self, link: _Link) -> _Seen:
+    async def _look(self, link: _Link) -> _ScannedPage:
         """Scan the first page of a directory and split it into files and subdirectories.
 
         Raises ``Conflict`` if the directory no longer exists.
@@ -261,7 +266,7 @@ class _Walk:
                 below.append(_Link(link.id, name, header.directory_id, header.path, entry.version))
             else:
                 files.append((PointRead(ENTRIES, entry.key, entry.version), _has_chunks(header)))
-        return _Seen(link, tuple(below), tuple(files), page.ranges, page.next_start is None)
+        return _ScannedPage(link, tuple(below), tuple(files), page.ranges, page.next_start is None)
 
     async def _first_page(self, link: _Link) -> Page:
         """Read the first page of a directory from db, halving the page size while it is too large for a message."""

@@ -16,12 +16,12 @@ from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, IsADire
 from gostore.core.keyvalue import PointRead, Read, Write
 from gostore.services.fs import path as paths
 from gostore.services.fs.attributes import ALWAYS, Condition
-from gostore.services.fs.directory import Found
+from gostore.services.fs.directory import EntryLookup
 from gostore.services.fs.header import Header, check
 from gostore.services.fs.intents import Intent
 from gostore.services.fs.logs import ENTRIES, entry_key
 from gostore.services.fs.peers import gather_bounded
-from gostore.services.fs.uploads import Workshop
+from gostore.services.fs.uploads import WriterContext
 
 T = TypeVar("T")
 
@@ -29,10 +29,10 @@ COPY_PAGE: Final = 100
 
 
 @dataclass(slots=True)
-class _Announced:
+class _ChunkReservation:
     """Protects existing chunks from garbage collection, with an intent, while a rename or copy writes a header."""
 
-    shop: Workshop
+    shop: WriterContext
     intent: Intent | None = None
     keys: dict[str, None] = field(default_factory=dict)
     attempts: int = 0
@@ -55,7 +55,7 @@ class _Announced:
 
 
 async def move(
-    shop: Workshop,
+    shop: WriterContext,
     source: str,
     target: str,
     *,
@@ -78,7 +78,7 @@ async def move(
     if old[: len(new)] == new:
         raise AlreadyExists(f"{paths.join(new)} exists: it is the directory that {paths.join(old)} is in")
 
-    async def attempt(announced: _Announced) -> tuple[Header, Header | None]:
+    async def attempt(announced: _ChunkReservation) -> tuple[Header, Header | None]:
         moves = tree.lookup.moves
         origin = await tree.entry(old)
         assert origin.header is not None, "entry() raises"
@@ -112,14 +112,14 @@ async def move(
 
 
 async def copy(
-    shop: Workshop, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
+    shop: WriterContext, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
 ) -> Header:
     """Copy a file by writing a new header that shares its chunks. Raises the same errors as :func:`move`."""
     tree = shop.tree
     old, new = _both(shop, source, target)
     write_id = tree.transactions.new_id()
 
-    async def attempt(announced: _Announced) -> Header:
+    async def attempt(announced: _ChunkReservation) -> Header:
         origin = await tree.entry(old)
         assert origin.header is not None, "entry() raises"
         if origin.header.is_directory:
@@ -151,7 +151,7 @@ async def copy(
     return header
 
 
-async def copy_tree(shop: Workshop, source: str, target: str, *, overwrite: bool = False) -> int:
+async def copy_tree(shop: WriterContext, source: str, target: str, *, overwrite: bool = False) -> int:
     """Copy a directory recursively, not atomically, and return the number of entries copied."""
     old, new = _both(shop, source, target)
     if new[: len(old)] == old:
@@ -178,7 +178,9 @@ async def copy_tree(shop: Workshop, source: str, target: str, *, overwrite: bool
     return count
 
 
-async def _copy_below(shop: Workshop, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]) -> None:
+async def _copy_below(
+    shop: WriterContext, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]
+) -> None:
     """Call ``one(header, target path)`` for every entry in the tree below the directory ``source``."""
     stack = [(source, target)]
     while stack:
@@ -192,14 +194,16 @@ async def _copy_below(shop: Workshop, source: str, target: str, one: Callable[[H
             stack += [(child.path, path) for child, path in below if child.is_directory]
 
 
-def _both(shop: Workshop, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _both(shop: WriterContext, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     old, new = shop.tree.parts(source), shop.tree.parts(target)
     if not old or not new:
         raise BadRequest("the root cannot be moved, copied or replaced; name a file or directory in it")
     return old, new
 
 
-async def _aim(shop: Workshop, names: tuple[str, ...], header: Header, overwrite: bool, replacing: Condition) -> Found:
+async def _aim(
+    shop: WriterContext, names: tuple[str, ...], header: Header, overwrite: bool, replacing: Condition
+) -> EntryLookup:
     """Look up the target entry of a rename or copy. Raises ``AlreadyExists`` if it must not be replaced."""
     destination = await shop.tree.entry_for(names, replacing)
     check(replacing, paths.join(names), destination.header)
@@ -210,9 +214,9 @@ async def _aim(shop: Workshop, names: tuple[str, ...], header: Header, overwrite
     return destination
 
 
-async def _announcing(shop: Workshop, job: Callable[[_Announced], Awaitable[T]]) -> T:
+async def _announcing(shop: WriterContext, job: Callable[[_ChunkReservation], Awaitable[T]]) -> T:
     """Run ``job`` with an intent for the chunks that it reuses; close the intent on success, abort it on failure."""
-    announced = _Announced(shop)
+    announced = _ChunkReservation(shop)
     try:
         result = await job(announced)
     except BaseException:

@@ -46,7 +46,7 @@ from gostore.cluster.members import GLOBAL_RING, NodeState
 from gostore.cluster.view import View
 from gostore.core.errors import GoStoreError
 from gostore.env import Env
-from gostore.services.fs.chunks import Holder
+from gostore.services.fs.chunks import LocalChunks
 from gostore.services.fs.healing import Healer
 from gostore.services.fs.peers import Peers, ViewSource, gather_bounded, owners_of
 from gostore.services.fs.replicas import Replicas
@@ -115,7 +115,7 @@ class Repair:
         env: Env,
         peers: Peers,
         cls: ViewSource,
-        holder: Holder,
+        holder: LocalChunks,
         replicas: Replicas,
         healer: Healer,
         *,

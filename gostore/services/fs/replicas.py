@@ -12,7 +12,7 @@ from typing import Final
 from gostore.cluster.members import NodeState
 from gostore.core.errors import Corrupt, GoStoreError, NotFound, Unavailable, UnknownFunction
 from gostore.env import Env
-from gostore.services.fs.chunks import KEYS_MAX, Holder
+from gostore.services.fs.chunks import KEYS_MAX, LocalChunks
 from gostore.services.fs.header import Chunk
 from gostore.services.fs.peers import Peers, ViewSource, gather_bounded, owners_of
 
@@ -58,7 +58,7 @@ CHUNK_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 class Replicas:
     """Stores chunks on a majority of their owners, and fetches verified chunks from any node that holds them."""
 
-    def __init__(self, env: Env, peers: Peers, cls: ViewSource, holder: Holder) -> None:
+    def __init__(self, env: Env, peers: Peers, cls: ViewSource, holder: LocalChunks) -> None:
         self._env = env
         self._peers = peers
         self._cls = cls
@@ -183,7 +183,7 @@ class Replicas:
 
         Chunks with the same holders share one request.
         """
-        for names, keys in by_holders(holders):
+        for names, keys in group_by_holders(holders):
             self._env.tasks.start(self._spread(keys, names), name="spread chunks")
 
     async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
@@ -462,7 +462,7 @@ class Replicas:
         return [name for name, has in zip(names, answers, strict=True) if has]
 
 
-def by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tuple[str, ...], list[str]]]:
+def group_by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tuple[str, ...], list[str]]]:
     """Group chunks by their set of holders, and yield ``(holders, keys)`` with at most :data:`KEYS_MAX` keys each.
 
     ``holders`` maps each chunk key to the nodes that hold it.

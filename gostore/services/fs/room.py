@@ -29,7 +29,7 @@ UNCOUNTED_BYTES: Final = 64 * 1024
 """Bytes that a transfer may buffer without taking a slot, so that small files do not wait behind large ones."""
 
 
-class Room:
+class TransferBudget:
     """A FIFO semaphore that bounds the memory of file transfers, with one slot per ``chunk_size_bytes``.
 
     It adds slots temporarily if stalled clients hold most of them.

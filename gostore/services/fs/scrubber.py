@@ -1,7 +1,7 @@
 """Scrubbing: periodically read every local chunk, so that corruption is found while intact copies still exist.
 
 A corrupt chunk is never served, because every read verifies it. But a chunk that is never read could decay on all its
-owners, one after another. Reading it is sufficient, because :class:`Holder` reports a corrupt chunk for repair.
+owners, one after another. Reading it is sufficient, because :class:`LocalChunks` reports a corrupt chunk for repair.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from gostore.core.errors import Corrupt, NotFound
-from gostore.services.fs.chunks import Holder
+from gostore.services.fs.chunks import LocalChunks
 
 TURN_S: Final = 10.0
 """Seconds between two rounds of background scrubbing, each of which verifies its share of the chunks."""
@@ -22,7 +22,7 @@ PAGE: Final = 64
 
 
 @dataclass(frozen=True, slots=True)
-class Scrubbed:
+class ScrubResult:
     """The result of scrubbing one page of chunks: how many were ``checked``, and how many of them were ``damaged``.
 
     ``next_start`` is where to continue, or empty after the last page.
@@ -36,7 +36,7 @@ class Scrubbed:
 class Scrubber:
     """Verifies the checksums of all chunks on this node in the background, once every ``interval_s`` seconds."""
 
-    def __init__(self, holder: Holder, interval_s: float) -> None:
+    def __init__(self, holder: LocalChunks, interval_s: float) -> None:
         self._holder = holder
         self._interval_s = interval_s
         self.checked = 0
@@ -50,7 +50,7 @@ class Scrubber:
             count = math.ceil(len(self._holder.keys()) * TURN_S / self._interval_s)
             start = (await self.verify(start, count)).next_start
 
-    async def verify(self, start: str, limit: int = PAGE) -> Scrubbed:
+    async def verify(self, start: str, limit: int = PAGE) -> ScrubResult:
         """Verify up to ``limit`` chunks whose keys follow ``start``, yielding to other tasks after each one."""
         keys = self._holder.keys()
         first = bisect_right(keys, start)
@@ -66,4 +66,4 @@ class Scrubber:
             await asyncio.sleep(0)
         self.checked += len(batch)
         self.damaged += damaged
-        return Scrubbed(len(batch), damaged, batch[-1] if first + limit < len(keys) and batch else "")
+        return ScrubResult(len(batch), damaged, batch[-1] if first + limit < len(keys) and batch else "")

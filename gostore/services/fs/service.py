@@ -20,11 +20,11 @@ from gostore.services.fs.directory import LIST_LIMIT_MAX
 from gostore.services.fs.filesystem import READ_ATTEMPTS_MAX, READ_SIZE_BYTES_MAX, FileSystem
 from gostore.services.fs.header import Chunk
 from gostore.services.fs.joint_read import FILES_MAX as FILES_READ_MAX
-from gostore.services.fs.listing import FOLDERS_MAX, Unlisted, is_unlisted, list_together
+from gostore.services.fs.listing import FOLDERS_MAX, PendingListing, is_pending_listing, list_together
 from gostore.services.fs.lookup import MADE_TOGETHER
 from gostore.services.fs.path import ROOT
 from gostore.services.fs.peers import owners_of
-from gostore.services.fs.together import SmallFile, write_together
+from gostore.services.fs.together import SmallFile, write_file_batch
 from gostore.services.fs.transactions import ClientRequest
 from gostore.services.fs.uploads import WritePosition, Writer
 
@@ -98,7 +98,7 @@ class FsService(FileSystem):
         """
         small_files = SmallFile.all_from_wire(files, memoryview(call.data))
         client_request = ClientRequest.from_wire(request, repeated)
-        if not await write_together(self.shop, small_files, client_request):
+        if not await write_file_batch(self.shop, small_files, client_request):
             return False
         self.counts["writes"] += len(small_files)
         self.counts["written_bytes"] += len(call.data)
@@ -316,10 +316,10 @@ class FsService(FileSystem):
         if (
             not isinstance(places, builtins.list)
             or not 1 <= len(places) <= FOLDERS_MAX
-            or not all(map(is_unlisted, places))
+            or not all(map(is_pending_listing, places))
         ):
             raise BadRequest(f"places: expected a list of 1 to {FOLDERS_MAX} arrays of path, id and first name")
-        return await list_together(self.tree, [Unlisted(*directory) for directory in places])
+        return await list_together(self.tree, [PendingListing(*directory) for directory in places])
 
     @remote
     async def delete(

@@ -33,7 +33,7 @@ class ChunkStore(Protocol):
 
 
 @dataclass(slots=True)
-class _Rest:
+class _RetainedContent:
     """The old content that survives a partial write.
 
     The whole chunks ``before`` and the bytes ``left`` precede the written range. The bytes ``right`` and the whole
@@ -81,9 +81,9 @@ def check_size(size: int, chunk_size_bytes: int) -> None:
         raise TooLarge(f"the file would have {size} bytes; allowed are {CHUNKS_MAX} chunks of {chunk_size_bytes}")
 
 
-async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _Rest:
+async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _RetainedContent:
     """Return the parts of ``old`` outside the range from ``start`` to ``end``, fetching the boundary chunks."""
-    rest = _Rest()
+    rest = _RetainedContent()
     if old.inline is not None:
         rest.left, rest.right = old.inline[:start], old.inline[end:]
         return rest

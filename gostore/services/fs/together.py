@@ -24,13 +24,13 @@ from gostore.core.errors import BadRequest, Conflict, GoStoreError, IsADirectory
 from gostore.core.keyvalue import PointRead, Read, Write
 from gostore.services.fs.attributes import ALWAYS
 from gostore.services.fs.attributes import options as parse
-from gostore.services.fs.directory import Found
+from gostore.services.fs.directory import EntryLookup
 from gostore.services.fs.header import Chunk, Header
 from gostore.services.fs.intents import Intent
 from gostore.services.fs.logs import ENTRIES, entry_key, own_key
 from gostore.services.fs.peers import gather_bounded
 from gostore.services.fs.transactions import ClientRequest
-from gostore.services.fs.uploads import Workshop, Writer
+from gostore.services.fs.uploads import Writer, WriterContext
 
 FILES_MAX: Final = 256
 """Maximum number of files in one batched write, chosen to fit easily in one transaction."""
@@ -73,12 +73,12 @@ class SmallFile:
         return files
 
 
-async def write_together(shop: Workshop, files: Sequence[SmallFile], request: ClientRequest) -> bool:
+async def write_file_batch(shop: WriterContext, files: Sequence[SmallFile], request: ClientRequest) -> bool:
     """Write all ``files`` atomically and return True, or return False if none was or ever will be written.
 
     The files must be in one directory, which is created if it is missing. Raises an error if the outcome is unknown.
     """
-    batch = _JointWrite(shop, request)
+    batch = _BatchWrite(shop, request)
     try:
         if await batch.write(files):
             return True
@@ -89,8 +89,8 @@ async def write_together(shop: Workshop, files: Sequence[SmallFile], request: Cl
     return await batch.end_attempts()
 
 
-class _JointWrite:
-    def __init__(self, shop: Workshop, request: ClientRequest) -> None:
+class _BatchWrite:
+    def __init__(self, shop: WriterContext, request: ClientRequest) -> None:
         self._shop = shop
         self._request = request
         self._write_id = request.write_id
@@ -98,7 +98,7 @@ class _JointWrite:
     async def write(self, files: Sequence[SmallFile]) -> bool:
         """Store the chunks and commit the headers of all files.
 
-        Unlike :func:`write_together`, a failure here does not fence off attempts in flight on other nodes.
+        Unlike :func:`write_file_batch`, a failure here does not fence off attempts in flight on other nodes.
         """
         started_s = asyncio.get_running_loop().time()
         writers = [self._writer(file) for file in files]
@@ -108,7 +108,7 @@ class _JointWrite:
         tree = self._shop.tree
         self._request.log = tree.transactions.logs.deciding(self._request.client, folder)
         intent = await self._store(writers)
-        old: Sequence[Found] = ()
+        old: Sequence[EntryLookup] = ()
         try:
             while (headers := await self._commit(writers, old, folder, intent)) is None:
                 if self._request.attempts >= ATTEMPTS:
@@ -166,7 +166,7 @@ class _JointWrite:
         await self._shop.intents.give_up(intent)
         self._shop.collector.want()
 
-    async def _look(self, writers: Sequence[Writer], folder: tuple[str, ...]) -> list[Found]:
+    async def _look(self, writers: Sequence[Writer], folder: tuple[str, ...]) -> list[EntryLookup]:
         """Read the current entries for the batch's file names, without retrying. Raises ``IsADirectory``."""
         tree = self._shop.tree
         directory = await tree.folder(folder)
@@ -179,11 +179,11 @@ class _JointWrite:
             header = Header.from_value(writer.path, entry.value) if entry.found else None
             if header is not None and header.is_directory:
                 raise IsADirectory(f"{writer.path} is a directory")
-            existing.append(Found(directory.directory_id, header, entry.version))
+            existing.append(EntryLookup(directory.directory_id, header, entry.version))
         return existing
 
     async def _commit(
-        self, writers: Sequence[Writer], old: Sequence[Found], folder: tuple[str, ...], intent: Intent | None
+        self, writers: Sequence[Writer], old: Sequence[EntryLookup], folder: tuple[str, ...], intent: Intent | None
     ) -> list[Header] | None:
         """Make one attempt to commit the headers, and return them, or None after a conflict.
 

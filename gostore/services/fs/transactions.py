@@ -9,9 +9,9 @@ from hashlib import blake2b
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, Conflict, Forgotten, GoStoreError
-from gostore.core.keyvalue import Committed, KeyValue, PointRead, Read, RequestId, RequestIds, Write
+from gostore.core.keyvalue import CommitResult, KeyValue, PointRead, Read, RequestId, RequestIds, Write
 from gostore.env import Env
-from gostore.services.fs.logs import INTENTS, Logs
+from gostore.services.fs.logs import INTENTS, NamespaceShards
 
 T = TypeVar("T")
 
@@ -108,7 +108,7 @@ class Transactions:
     """
 
     def __init__(self, env: Env, kv: KeyValue, client: str, shards: int = 1) -> None:
-        self.logs = Logs(shards)
+        self.logs = NamespaceShards(shards)
         self._env = env
         self._kv = kv
         self._requests = RequestIds(client)
@@ -124,7 +124,7 @@ class Transactions:
 
     async def commit(
         self, reads: Sequence[Read], writes: Sequence[Write], request: ClientRequest | None = None
-    ) -> Committed:
+    ) -> CommitResult:
         """Commit a transaction, retrying while its outcome is unknown. ``request`` identifies a client's write.
 
         The request's log decides the outcome, because the shard of the first write coordinates a transaction and
@@ -186,7 +186,7 @@ class Transactions:
 
     async def _attempts(
         self, request_id: RequestId, reads: Sequence[Read], writes: Sequence[Write], repeated: bool
-    ) -> Committed:
+    ) -> CommitResult:
         doubt: GoStoreError | None = None
         for _ in range(COMMIT_REPEATS_MAX + 1):
             try:

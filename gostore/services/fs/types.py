@@ -22,7 +22,7 @@ def guess_type(path: str) -> str:
     return _TYPES.get(suffix) or _TYPES.get(suffix.lower(), "")  # .Z is not .z
 
 
-class Text:
+class CharsetDetector:
     """An incremental detector that classifies streamed bytes as ASCII, UTF-8 or neither.
 
     The charset is worth detecting because many HTTP clients assume Latin-1 for text without one.

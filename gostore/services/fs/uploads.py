@@ -32,13 +32,13 @@ from gostore.services.fs.collector import Collector
 from gostore.services.fs.directory import MakeContent, Tree
 from gostore.services.fs.header import CHUNKS_MAX, LINK_TYPE, Chunk, Content, Header, check_type
 from gostore.services.fs.intents import Intent, Intents
-from gostore.services.fs.losses import damaged
+from gostore.services.fs.losses import damaged_file_error
 from gostore.services.fs.path import join
 from gostore.services.fs.replicas import Replicas
-from gostore.services.fs.room import UNCOUNTED_BYTES, Room
+from gostore.services.fs.room import UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.splice import check_size, splice
 from gostore.services.fs.transactions import ClientRequest, Transactions
-from gostore.services.fs.types import ASCII, Text, guess_type, is_text, names_charset
+from gostore.services.fs.types import ASCII, CharsetDetector, guess_type, is_text, names_charset
 
 BATCH_CHUNKS: Final = 4
 """Number of full chunks that a streaming write buffers before storing them.
@@ -50,7 +50,7 @@ SESSIONS_MAX: Final = 64
 
 
 @dataclass(frozen=True, slots=True)
-class Workshop:
+class WriterContext:
     """The node's components and configuration that file writes, renames and copies depend on."""
 
     env: Env
@@ -60,7 +60,7 @@ class Workshop:
     intents: Intents
     replicas: Replicas
     collector: Collector
-    room: Room
+    room: TransferBudget
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +91,7 @@ class Writer:
 
     def __init__(
         self,
-        shop: Workshop,
+        shop: WriterContext,
         path: str,
         type_: str,
         attributes: Mapping[str, Any] | None = None,
@@ -115,8 +115,8 @@ class Writer:
             check_size(place.offset, self.chunk_size_bytes)
         self._begun_s = asyncio.get_running_loop().time()
         self._hash = hashlib.sha256()
-        self._text = Text() if place is not None or is_text(self._type) else None
-        self._whole: Text | None = None
+        self._text = CharsetDetector() if place is not None or is_text(self._type) else None
+        self._whole: CharsetDetector | None = None
         """For a partial write, the charset detector for the file's entire new content, if that was available."""
         self._buffer = bytearray()
         self._chunks: list[Chunk] = []
@@ -267,7 +267,7 @@ class Writer:
                 if not same:
                     raise Conflict(f"{self.path} was changed meanwhile") from None
             if isinstance(error, Corrupt):
-                raise damaged(self.path, error) from None
+                raise damaged_file_error(self.path, error) from None
             raise
 
     # --- for batched writes: take(), prepare(), then header_after() in each commit attempt
@@ -302,7 +302,7 @@ class Writer:
 
     def see_whole(self, data: bytes) -> None:
         """Detect the charset from ``data``, the file's entire content after a partial write."""
-        self._whole = Text()
+        self._whole = CharsetDetector()
         self._whole.feed(data)
 
     async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
@@ -412,14 +412,14 @@ class _Session:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
-class Sessions:
+class UploadSessions:
     """The open upload sessions of one node, for files that are written with several calls.
 
     A session consists of ``begin``, ``append`` calls with increasing offsets, and ``commit`` or ``abort``. It is
     aborted if it stays idle for longer than the lease (``fs.intent_lease_s``).
     """
 
-    def __init__(self, shop: Workshop) -> None:
+    def __init__(self, shop: WriterContext) -> None:
         self._shop = shop
         self._sessions: dict[str, _Session] = {}
 

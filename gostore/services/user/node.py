@@ -32,7 +32,7 @@ class Membership(Protocol):
     async def wait_view(self, predicate: Callable[[View], bool], timeout_s: float) -> View: ...
 
 
-class Here:
+class NodeLoopRunner:
     """Runs the coroutines of ``db`` and ``fs`` handles on the node's own event loop, and rejects blocking calls."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
@@ -43,7 +43,7 @@ class Here:
         raise BadRequest("a _sync call would block the whole node; await the coroutine instead")
 
 
-class OwnConnection(Connection):
+class InNodeConnection(Connection):
     """A client connection for code inside a node: it uses the node's endpoint and tries the local node first."""
 
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
@@ -63,11 +63,11 @@ class ServiceNode:
     ``db`` and ``fs`` are the same kinds of handles that notebooks use.
     """
 
-    def __init__(self, env: Env, connection: OwnConnection, membership: Membership, service: str) -> None:
+    def __init__(self, env: Env, connection: InNodeConnection, membership: Membership, service: str) -> None:
         self.name = env.name
         self.random = env.rng
         self.log = env.log
-        runner = Here()
+        runner = NodeLoopRunner()
         self.db = DbHandle(runner, lambda: connection)
         self.fs = FsHandle(runner, lambda: connection)
         self._env = env

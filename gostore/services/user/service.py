@@ -36,13 +36,13 @@ class UserServices:
         self.parts: list[object] = []
         sources = [wire for slot, wire in config.policies.items() if slot.startswith(f"{SLOT}:")]
         classes: list[tuple[type, PolicySource | None]] = [_from_source(wire, env) for wire in sources]
-        classes += [(class_named(text), None) for text in config.services]
+        classes += [(import_service_class(text), None) for text in config.services]
         if not classes:
             return
         # Import lazily: most nodes have no user-defined services and do not need the client handles.
-        from gostore.services.user.node import OwnConnection, ServiceNode
+        from gostore.services.user.node import InNodeConnection, ServiceNode
 
-        connection = OwnConnection(env, endpoint, config, membership)
+        connection = InNodeConnection(env, endpoint, config, membership)
         for cls, source in classes:
             name = name_of(cls)
             if name in self._running:
@@ -79,7 +79,7 @@ def _from_source(wire: dict[str, Any], env: Env) -> tuple[type, PolicySource]:
     return load_policy(SLOT, source, env.python()), source
 
 
-def class_named(text: str) -> type:
+def import_service_class(text: str) -> type:
     """Import and return the service class named by ``MODULE:CLASS`` or ``FILE.py:CLASS``.
 
     Raises :class:`ConfigError` if the class cannot be imported.

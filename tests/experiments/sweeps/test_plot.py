@@ -14,7 +14,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import interval, t_quantile, trials_each
+from gostore.core.intervals import infer_trials, interval, t_quantile
 
 mpl.use("agg")
 
@@ -117,7 +117,7 @@ def test_shares_of_many_trials_are_surer():
     tens = pd.concat([shares(*[0] * 10), shares(0.1, 0.3, 0.2).assign(nodes=5)])
     low, high = ends(gs.plot(tens, x="nodes", y="answered"))
     assert (low, high) == (0, pytest.approx(0.0370, abs=1e-4)), "ten shares of ten are a hundred trials"
-    assert [trials_each(values) for values in ([0, 1], [0.94, 0.5], [0.123456789], [1 / 3, 0.25])] == [1, 50, 1, 12]
+    assert [infer_trials(values) for values in ([0, 1], [0.94, 0.5], [0.123456789], [1 / 3, 0.25])] == [1, 50, 1, 12]
 
 
 def test_a_share_far_from_both_ends_has_the_usual_interval():

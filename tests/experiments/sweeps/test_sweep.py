@@ -24,7 +24,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.sources import source_of
-from gostore.usercode.identity import Source
+from gostore.usercode.identity import CodeFingerprint
 
 
 def reads(seed, nodes, loss=0.0):
@@ -244,7 +244,7 @@ def test_an_interrupt_returns_what_is_finished(monkeypatch):
     assert 0 < len(table) < 150
     assert not table.attrs["complete"]
     assert set(table["interrupted"]) == {f"after {len(table)} of 150 rows"}
-    with run.collecting([table]), pytest.warns(UserWarning, match="0 of 20 rows"):
+    with run.collect_tables([table]), pytest.warns(UserWarning, match="0 of 20 rows"):
         rest = gs.sweep(reads, nodes=2, seeds=20)
     assert (len(rest), rest.attrs["complete"]) == (0, False), "an interrupt ends all sweeps of a script"
     two = pd.concat([table, table.drop(columns="interrupted")])
@@ -274,10 +274,10 @@ def test_another_function_makes_other_rows():
     def uses(seed):
         return helper(seed)
 
-    first = Source(uses).digest
-    assert Source(uses).digest == first
+    first = CodeFingerprint(uses).digest
+    assert CodeFingerprint(uses).digest == first
     rate = 2
-    assert Source(uses).digest != first, "a constant that a helper uses has changed"
+    assert CodeFingerprint(uses).digest != first, "a constant that a helper uses has changed"
 
     spaces: dict = {}
     codes = [
@@ -287,7 +287,7 @@ def test_another_function_makes_other_rows():
     ]
     for number, code in enumerate(codes):
         exec(code, spaces.setdefault(number, {"__name__": "__main__"}))
-    digests = [Source(spaces[number]["f"]).digest for number in range(3)]
+    digests = [CodeFingerprint(spaces[number]["f"]).digest for number in range(3)]
     assert digests[0] == digests[1], "comments do not count"
     assert digests[0] != digests[2]
 
@@ -302,13 +302,16 @@ def test_what_modules_import_and_objects_hold_is_part_of_the_source(tmp_path, mo
         for name in ("sweep_inner", "sweep_outer"):
             sys.modules.pop(name, None)
         outer, held = importlib.import_module("sweep_outer"), types.SimpleNamespace(size=size)
-        return Source(lambda seed: outer.twice() + held.size).digest
+        return CodeFingerprint(lambda seed: outer.twice() + held.size).digest
 
     assert digest(1) == digest(1)
     assert len({digest(1), digest(2), digest(1, size=2)}) == 3
     once = functools.partial(reads, nodes=3)
-    assert Source(once).digest != Source(functools.partial(reads, nodes=5)).digest
-    assert Source(functools.cache(lambda seed: 1)).digest != Source(functools.cache(lambda seed: 2)).digest
+    assert CodeFingerprint(once).digest != CodeFingerprint(functools.partial(reads, nodes=5)).digest
+    assert (
+        CodeFingerprint(functools.cache(lambda seed: 1)).digest
+        != CodeFingerprint(functools.cache(lambda seed: 2)).digest
+    )
 
 
 @pytest.mark.slow
@@ -327,7 +330,7 @@ def test_what_the_program_has_changed_in_a_module_makes_other_rows(tmp_path, mon
         return list(gs.sweep(sized, seeds=2, file=tmp_path / "rows.jsonl")["value"])
 
     assert values() == [2, 2]
-    assert source_of(sized).digest == Source(sized).digest, "as in rows of released versions"
+    assert source_of(sized).digest == CodeFingerprint(sized).digest, "as in rows of released versions"
     settings.SIZE = 5
     assert values() == [6, 6]
     settings.TABLE["a"] = 3

@@ -19,7 +19,7 @@ from gostore.core.errors import GoStoreError
 from gostore.core.events import Event
 from gostore.core.slots import PolicySource
 from gostore.env import Env, real_env
-from gostore.services.cls import ClsService, Patience, next_incarnation
+from gostore.services.cls import JoinTimeouts, MembershipService, next_incarnation
 from gostore.storage import Wal
 from tests.support.addresses import OfService
 
@@ -27,7 +27,7 @@ WAIT_S = 300.0
 """The limit of every wait; a run on an idle machine needs a tenth of it at most."""
 
 
-def is_master(cls: ClsService) -> bool:
+def is_master(cls: MembershipService) -> bool:
     """Whether it leads the masters, and its own view says so."""
     return cls._state.leads and cls.view.master == cls._state.name
 
@@ -61,9 +61,9 @@ class Node:
         self.fatal: list[str] = []
         self.env: Env
         self.endpoint: Endpoint
-        self.cls: ClsService
+        self.cls: MembershipService
 
-    async def boot(self, patience: Patience | None = None) -> None:
+    async def boot(self, patience: JoinTimeouts | None = None) -> None:
         """Everything but the start of membership."""
         self.env = real_env(self.name, self.config.data_dir, seed=self.seed)
         self.env.on_fatal = self.fatal.append
@@ -82,7 +82,7 @@ class Node:
             config=self.config.comm,
         )
         self.groups = Groups(self.env, self.endpoint, self.wal, PROFILES[self.config.cls.profile])
-        self.cls = resolver.cls = ClsService(
+        self.cls = resolver.cls = MembershipService(
             self.env, self.endpoint, self.wal, self.groups, self.config, self.policy, patience=patience
         )
         self.endpoint.register(self.groups)

@@ -8,7 +8,7 @@ import random
 
 from gostore.config import ClsConfig, NodeConfig
 from gostore.env import Env, RealClock
-from gostore.services.cls.arrival import arrive
+from gostore.services.cls.arrival import discover_cluster
 
 
 def test_a_founding_node_begins_above_the_incarnation_in_which_it_has_listened() -> None:
@@ -16,4 +16,4 @@ def test_a_founding_node_begins_above_the_incarnation_in_which_it_has_listened()
     config = NodeConfig(
         name="n1", data_dir="unused", secret="0123456789abcdef", tcp_port=0, cls=ClsConfig(arrival_s=0.1)
     )
-    assert asyncio.run(arrive(env, config)) == (1, ())
+    assert asyncio.run(discover_cluster(env, config)) == (1, ())

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import Unavailable
-from gostore.services.cls import ClsService
+from gostore.services.cls import MembershipService
 from gostore.sim.world import World
 from tests.support import seeds
 
@@ -149,7 +149,7 @@ def test_an_idle_cluster_says_nothing_about_its_masters(seed: int) -> None:
 class Barriers:
     """In front of the read barriers of a master: the first ``failing`` fail, the others wait for :meth:`open`."""
 
-    def __init__(self, world: World, cls: ClsService, *, failing: int = 0) -> None:
+    def __init__(self, world: World, cls: MembershipService, *, failing: int = 0) -> None:
         self.failing = failing
         self.reached = self.failed = self.passed = 0
         self._world = world

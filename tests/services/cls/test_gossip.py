@@ -14,11 +14,11 @@ from gostore.services.cls.gossip import (
     PROFILES,
     QUEUE_MAX,
     SEEN_MAX,
-    Deliver,
+    DeliverEvent,
     Gossip,
     Item,
-    Pull,
-    Tell,
+    PullView,
+    SendGossip,
 )
 
 FAST = PROFILES["fast"]
@@ -48,7 +48,7 @@ def items(*events: Step, path: tuple[str, ...] = ("m",)) -> list[Item[Step]]:
 
 
 def epochs(effects: list[object]) -> list[int]:
-    return [effect.event.epoch for effect in effects if isinstance(effect, Deliver)]
+    return [effect.event.epoch for effect in effects if isinstance(effect, DeliverEvent)]
 
 
 @given(st.permutations(range(8)), st.lists(st.integers(0, 7), max_size=10))
@@ -56,7 +56,7 @@ def test_events_are_delivered_once_and_in_order_however_they_come(order: list[in
     one, events, version, delivered = gossip(), history(8), (0, 0), []
     for number in [*order, *again]:
         for effect in one.receive("m", items(events[number]), version, 5, 0.0):
-            assert isinstance(effect, Deliver)
+            assert isinstance(effect, DeliverEvent)
             version = (effect.event.epoch, effect.event.digest)
             delivered.append(effect.event.epoch)
     assert delivered == list(range(1, 9))
@@ -65,13 +65,13 @@ def test_events_are_delivered_once_and_in_order_however_they_come(order: list[in
 def test_a_new_event_is_passed_on_with_the_path_it_took() -> None:
     one = gossip()
     (deliver,) = one.receive("b", items(history(1)[0], path=("m", "b")), (0, 0), 5, 3.0)
-    assert isinstance(deliver, Deliver)
+    assert isinstance(deliver, DeliverEvent)
     assert deliver.path == ("m", "b", "a")
     assert one.due_s == 3.0, "at once, not at the next period"
     told = one.tick(["b", "c", "d", "e", "m"], 3.0)
-    assert [effect.to for effect in told if isinstance(effect, Tell)]
+    assert [effect.to for effect in told if isinstance(effect, SendGossip)]
     for effect in told:
-        assert isinstance(effect, Tell)
+        assert isinstance(effect, SendGossip)
         assert effect.items == (Item(history(1)[0], ("m", "b", "a")),)
         assert effect.to != "b", "who told us knows it"
     assert one.due_s == 3.0 + FAST.period_s
@@ -95,7 +95,7 @@ def test_interest_is_lost_after_a_logarithmic_number_of_tellings() -> None:
     peers = [f"n{i}" for i in range(99)]
     told = []
     while one.due_s < 100.0:
-        told += [effect.to for effect in one.tick(peers, one.due_s) if isinstance(effect, Tell)]
+        told += [effect.to for effect in one.tick(peers, one.due_s) if isinstance(effect, SendGossip)]
     assert len(told) == FAST.tellings(100) == len(set(told))
 
 
@@ -104,7 +104,7 @@ def test_a_small_cluster_is_told_completely_before_anybody_twice() -> None:
     one.publish(history(1)[0], 6, 0.0)
     told: list[str] = []
     while one.due_s < 100.0:
-        told += [effect.to for effect in one.tick(list("bcdef"), one.due_s) if isinstance(effect, Tell)]
+        told += [effect.to for effect in one.tick(list("bcdef"), one.due_s) if isinstance(effect, SendGossip)]
     assert len(told) == FAST.tellings(6)
     assert len(set(told)) == min(len(told), 5)
 
@@ -120,7 +120,7 @@ def test_a_gap_that_rumours_do_not_fill_is_pulled() -> None:
     one, events = gossip(), history(5)
     assert one.receive("b", items(events[4]), (2, 20), 5, 1.0) == []
     assert one.due_s == 1.0 + FAST.patience_s
-    assert one.tick(["b"], one.due_s) == [Pull("b")]
+    assert one.tick(["b"], one.due_s) == [PullView("b")]
     # The state of epoch 4 comes; what was held follows.
     assert epochs(one.adopted((4, 40), 5, 2.0)) == [5]
 
@@ -132,7 +132,7 @@ def test_a_gap_that_rumours_fill_is_not_pulled() -> None:
     effects: list[object] = []
     while one.due_s < 100.0:
         effects += one.tick(["b", "c"], one.due_s)
-    assert not [effect for effect in effects if isinstance(effect, Pull)]
+    assert not [effect for effect in effects if isinstance(effect, PullView)]
 
 
 def test_a_probe_that_shows_a_newer_view_leads_to_a_pull() -> None:
@@ -143,14 +143,14 @@ def test_a_probe_that_shows_a_newer_view_leads_to_a_pull() -> None:
     one.heard("b", 10, 9, 1.0)
     one.heard("c", 12, 9, 1.1)
     assert one.due_s == 1.0 + FAST.patience_s, "a later one does not put it off"
-    assert one.tick([], one.due_s) == [Pull("c")]
+    assert one.tick([], one.due_s) == [PullView("c")]
     assert one.due_s == float("inf")
 
 
 def test_what_was_only_read_from_the_disk_is_not_built_upon() -> None:
     """The digest of such a view is 0: the event has the right number, and fits no more than the others."""
     one, events = gossip(), history(6)
-    assert one.receive("c", items(events[4]), (4, 0), 5, 1.0) == [Pull("c")]
+    assert one.receive("c", items(events[4]), (4, 0), 5, 1.0) == [PullView("c")]
     assert one.receive("c", items(events[5]), (4, 0), 5, 1.0) == []
     assert one.counts["unfit"] == 1
     # The state of epoch 5 comes, and what was held follows.
@@ -159,7 +159,7 @@ def test_what_was_only_read_from_the_disk_is_not_built_upon() -> None:
 
 def test_an_event_that_did_not_fit_is_taken_when_it_comes_again() -> None:
     one, events = gossip(), history(5)
-    assert one.receive("c", items(events[4]), (4, 0), 5, 1.0) == [Pull("c")]
+    assert one.receive("c", items(events[4]), (4, 0), 5, 1.0) == [PullView("c")]
     assert one.adopted((4, 40), 5, 1.1) == []
     assert epochs(one.receive("b", items(events[4]), (4, 40), 5, 1.2)) == [5]
 
@@ -169,7 +169,7 @@ def test_what_was_held_and_does_not_fit_is_not_applied() -> None:
     one.receive("c", items(Step(6, 53, 60)), (4, 40), 5, 0.0)
     effects = one.receive("b", items(history(5)[4]), (4, 40), 5, 0.1)
     assert epochs(effects) == [5]
-    assert effects[-1] == Pull("c")
+    assert effects[-1] == PullView("c")
 
 
 def test_what_is_known_is_stale() -> None:
@@ -191,7 +191,7 @@ def test_what_is_remembered_is_bounded() -> None:
     assert len(other._held) == HELD_MAX
     long = tuple(f"n{i}" for i in range(PATH_MAX + 10))
     (deliver,) = gossip().receive("b", items(events[0], path=long), (0, 0), 5, 0.0)
-    assert isinstance(deliver, Deliver)
+    assert isinstance(deliver, DeliverEvent)
     assert len(deliver.path) == PATH_MAX
     assert deliver.path[-1] == "a"
 
@@ -212,7 +212,7 @@ def test_a_message_carries_a_bounded_number_of_items() -> None:
     for event in history(40):
         one.publish(event, 5, 0.0)
     for effect in one.tick(["b", "c"], 0.0):
-        assert isinstance(effect, Tell)
+        assert isinstance(effect, SendGossip)
         assert len(effect.items) == FAST.items_per_message_max
 
 
@@ -278,16 +278,16 @@ class Network:
     def _perform(self, name: str, effects: list[object]) -> None:
         for effect in effects:
             match effect:
-                case Tell(to, items):
+                case SendGossip(to, items):
                     self.messages += 1
                     if self.rng.random() >= self.loss:
                         self.later(self.rng.uniform(0.0002, 0.02), to, (name, items))
-                case Deliver(event, path):
+                case DeliverEvent(event, path):
                     assert (event.epoch, event.previous) == (self.versions[name][0] + 1, self.versions[name][1])
                     assert path[-1] == name
                     self.versions[name] = (event.epoch, event.digest)
                     self.applied[name].append(event.epoch)
-                case Pull(source):
+                case PullView(source):
                     self.pulls += 1
                     if self.versions[source] > self.versions[name] and self.rng.random() >= self.loss:
                         self.versions[name] = self.versions[source]

@@ -16,12 +16,12 @@ from gostore.services.cls.history import (
     EVENTS_PER_SNAPSHOT,
     GROUP,
     INCARNATIONS_PER_LIFE,
-    History,
-    mark_of_disk,
+    MembershipLog,
     next_incarnation,
+    read_disk_id,
     reserve_incarnations,
 )
-from gostore.services.cls.masters import Install, Join, Master, NodeEvent, apply
+from gostore.services.cls.masters import JoinRequest, Master, NodeEvent, PlacementRequest, apply
 from gostore.storage import Wal
 
 
@@ -55,7 +55,7 @@ def test_a_disk_keeps_its_mark_and_another_has_another(tmp_path: Path) -> None:
     async def life(env: Env) -> None:
         await next_incarnation(env)
         await reserve_incarnations(env, 5_000)
-        marks.append(mark_of_disk(env))
+        marks.append(read_disk_id(env))
 
     for _ in range(2):
         in_env(tmp_path / "one", life)
@@ -92,13 +92,13 @@ def test_a_damaged_file_is_named(tmp_path: Path) -> None:
 
 def some_events(count: int) -> tuple[View, list[NodeEvent]]:
     start = View("test", 0, {}, {"global": RingSpec(3, 8), "masters": RingSpec(3, 8)})
-    join = Join(name="n1", address=Address("127.0.0.1", 1, 2), rest_port=0, incarnation=1)
+    join = JoinRequest(name="n1", address=Address("127.0.0.1", 1, 2), rest_port=0, incarnation=1)
     master = Master(
         "n1", expect=1, expect_timeout_s=1.0, masters_max=3, seat_timeout_s=1.0, found=lambda view: (("n1",),)
     )
     events, view = [], start
     for number in range(count):
-        requests = [[join], []][number] if number < 2 else [Install(PolicySource(f"P{number}", "x"))]
+        requests = [[join], []][number] if number < 2 else [PlacementRequest(PolicySource(f"P{number}", "x"))]
         event = master.plan(view, 1, requests, 0.0).event
         assert event is not None
         events.append(event)
@@ -113,7 +113,7 @@ def test_what_was_saved_is_there_after_a_restart(tmp_path: Path, count: int) -> 
 
     async def life(env: Env) -> None:
         wal = await Wal.open(env, StorageConfig())
-        history, view = History(wal), start
+        history, view = MembershipLog(wal), start
         assert history.load(RingCache()) is None
         for event in events:
             view = apply(view, event)
@@ -125,7 +125,7 @@ def test_what_was_saved_is_there_after_a_restart(tmp_path: Path, count: int) -> 
     in_env(tmp_path, life)
 
     async def next_life(env: Env) -> None:
-        view = History(await Wal.open(env, StorageConfig())).load(RingCache())
+        view = MembershipLog(await Wal.open(env, StorageConfig())).load(RingCache())
         assert view == expected[0]
 
     in_env(tmp_path, next_life)
@@ -135,7 +135,7 @@ def test_an_event_that_does_not_follow_is_damage(tmp_path: Path) -> None:
     start, events = some_events(2)
 
     async def life(env: Env) -> None:
-        history = History(await Wal.open(env, StorageConfig()))
+        history = MembershipLog(await Wal.open(env, StorageConfig()))
         view = apply(start, events[0])
         history.append_event(events[0], view)
         history.append_event(NodeEvent(9, 123, 1, "n2"), view)
@@ -151,6 +151,6 @@ def test_a_record_that_cannot_be_read_is_named(tmp_path: Path) -> None:
         wal = await Wal.open(env, StorageConfig())
         wal.append(GROUP, 0, 1, b"\x93\x01\x02\x03", 2)
         with pytest.raises(Corrupt, match="record 1 of the membership log"):
-            History(wal).load(RingCache())
+            MembershipLog(wal).load(RingCache())
 
     in_env(tmp_path, life)

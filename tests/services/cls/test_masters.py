@@ -6,17 +6,26 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.cluster import DEFAULT_POLICY, MASTERS_RING, NodeState, RingCache, RingSpec, View, found, shard_key
+from gostore.cluster import (
+    DEFAULT_POLICY,
+    MASTERS_RING,
+    NodeState,
+    RingCache,
+    RingSpec,
+    View,
+    initial_shard_members,
+    shard_key,
+)
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Fenced, NotFound
 from gostore.core.slots import PolicySource
 from gostore.services.cls.masters import (
-    Dead,
-    Depart,
-    Install,
-    Join,
+    DeathReport,
+    DepartureRequest,
+    JoinRequest,
     Master,
     NodeEvent,
+    PlacementRequest,
     Request,
     apply,
     changes_of,
@@ -30,9 +39,9 @@ JOINING, CONNECTING, DISCONNECTING = NodeState.JOINING, NodeState.CONNECTING, No
 RINGS = {"global": RingSpec(3, 8), "masters": RingSpec(3, 8)}
 
 
-def join(number: int, incarnation: int = 1, port: int | None = None, weight: float = 1.0) -> Join:
+def join(number: int, incarnation: int = 1, port: int | None = None, weight: float = 1.0) -> JoinRequest:
     address = Address("127.0.0.1", port or 1000 + number, 2000 + number)
-    return Join(name=f"n{number}", address=address, rest_port=0, incarnation=incarnation, weight=weight)
+    return JoinRequest(name=f"n{number}", address=address, rest_port=0, incarnation=incarnation, weight=weight)
 
 
 class Cluster:
@@ -56,7 +65,7 @@ class Cluster:
             expect_timeout_s=10.0,
             masters_max=self.masters_max,
             seat_timeout_s=30.0,
-            found=lambda view: found(view, 4),
+            found=lambda view: initial_shard_members(view, 4),
         )
 
     def commit(self, event: NodeEvent) -> None:
@@ -143,7 +152,7 @@ def test_a_joiner_that_died_is_not_counted_and_not_brought_online() -> None:
     assert cluster.ask(join(2)) == [None]
     assert cluster.ask(dead=("n2",)) == []
     assert cluster.view.online == ()
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     assert cluster.states() == {"n1": JOINING, "n2": OFFLINE}
 
 
@@ -174,7 +183,7 @@ def test_nobody_is_brought_online_twice() -> None:
 def test_another_node_of_the_same_name_is_refused(state: NodeState) -> None:
     cluster = cluster_of(3)
     if state is OFFLINE:
-        cluster.do(Dead("n2", 1))
+        cluster.do(DeathReport("n2", 1))
     (refusal,) = cluster.ask(join(2, port=7777))
     assert isinstance(refusal, AlreadyExists)
     assert "choose another name" in str(refusal)
@@ -184,7 +193,7 @@ def test_another_node_of_the_same_name_is_refused(state: NodeState) -> None:
 
 def test_a_restarted_node_is_back_with_its_seat_and_seniority() -> None:
     cluster = cluster_of(4)
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     assert cluster.states()["n2"] is OFFLINE
     cluster.do(join(2, incarnation=1001, port=7777))
     member = cluster.view.members["n2"]
@@ -207,9 +216,9 @@ def test_the_death_of_an_earlier_life_is_ignored() -> None:
     cluster = cluster_of(3)
     cluster.do(join(3, incarnation=1001))
     before = cluster.view
-    cluster.do(Dead("n3", 1), Dead("stranger", 9))
+    cluster.do(DeathReport("n3", 1), DeathReport("stranger", 9))
     assert cluster.view is before
-    cluster.do(Dead("n3", 1002))
+    cluster.do(DeathReport("n3", 1002))
     assert cluster.view.members["n3"].incarnation == 1002
     (refusal,) = cluster.ask(join(3, incarnation=1002))
     assert isinstance(refusal, AlreadyExists), "it must come back above the incarnation that died"
@@ -217,12 +226,12 @@ def test_the_death_of_an_earlier_life_is_ignored() -> None:
 
 def test_leaving_and_coming_again_as_a_new_node() -> None:
     cluster = cluster_of(4)
-    cluster.do(Depart("n2", 1, LEAVING))
+    cluster.do(DepartureRequest("n2", 1, LEAVING))
     assert cluster.view.online == ("n1", "n3", "n4")
     assert cluster.view.masters == ("n1", "n3", "n4"), "its seat goes to the next senior"
-    cluster.do(Depart("n2", 1, LEFT))
+    cluster.do(DepartureRequest("n2", 1, LEFT))
     assert cluster.states()["n2"] is LEFT
-    cluster.do(Depart("n2", 1, LEFT))
+    cluster.do(DepartureRequest("n2", 1, LEFT))
     cluster.do(join(2, incarnation=1001))
     assert cluster.view.members["n2"].joined > cluster.view.members["n4"].joined
     assert MASTERS_RING not in cluster.view.members["n2"].rings
@@ -230,10 +239,10 @@ def test_leaving_and_coming_again_as_a_new_node() -> None:
 
 def test_a_departure_that_cannot_be_is_refused() -> None:
     cluster = cluster_of(2)
-    assert isinstance(cluster.ask(Depart("n9", 1, LEAVING))[0], NotFound)
-    assert isinstance(cluster.ask(Depart("n2", 0, LEAVING))[0], Fenced)
-    assert isinstance(cluster.ask(Depart("n2", 1, LEFT))[0], BadRequest)
-    first, second = cluster.ask(Depart("n1", 1, LEAVING), Depart("n2", 1, LEAVING))
+    assert isinstance(cluster.ask(DepartureRequest("n9", 1, LEAVING))[0], NotFound)
+    assert isinstance(cluster.ask(DepartureRequest("n2", 0, LEAVING))[0], Fenced)
+    assert isinstance(cluster.ask(DepartureRequest("n2", 1, LEFT))[0], BadRequest)
+    first, second = cluster.ask(DepartureRequest("n1", 1, LEAVING), DepartureRequest("n2", 1, LEAVING))
     assert first is None
     assert isinstance(second, BadRequest), "decided together, the later sees what the earlier changed"
     assert "stop it instead" in str(second)
@@ -241,7 +250,7 @@ def test_a_departure_that_cannot_be_is_refused() -> None:
 
 def test_who_disconnects_is_off_the_rings_and_keeps_its_seat() -> None:
     cluster = cluster_of(3)
-    cluster.do(Depart("n1", 1, DISCONNECTING))
+    cluster.do(DepartureRequest("n1", 1, DISCONNECTING))
     assert cluster.view.online == ("n2", "n3")
     assert cluster.view.masters[0] == "n1"
 
@@ -250,11 +259,11 @@ def test_a_policy_is_an_event() -> None:
     cluster = cluster_of(2)
     policy = PolicySource("P", "class P: pass")
     before = cluster.view.epoch
-    cluster.do(Install(policy))
+    cluster.do(PlacementRequest(policy))
     assert (cluster.view.epoch, cluster.view.policy) == (before + 1, policy)
     cluster.do(join(3))
     assert cluster.view.policy == policy
-    cluster.do(Install(DEFAULT_POLICY))
+    cluster.do(PlacementRequest(DEFAULT_POLICY))
     assert cluster.view.policy is None
 
 
@@ -292,7 +301,7 @@ def test_the_founders_are_the_owners_of_the_first_view_and_stay() -> None:
     assert founders == tuple(cluster.view.ring().owners(shard_key(shard)) for shard in range(4))
     assert all(len(names) == 3 for names in founders)
     cluster.do(join(5))
-    cluster.do(Dead("n1", 1))
+    cluster.do(DeathReport("n1", 1))
     assert cluster.view.founders == founders
     assert sum(bool(event.founders) for event in cluster.events) == 1
 
@@ -330,7 +339,7 @@ def test_the_group_does_not_follow_the_seats_before_the_expected_are_here() -> N
     assert cluster.master.may_seat(cluster.view)
     cluster.seated = True
     cluster.settle()
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     assert cluster.master.may_seat(cluster.view), "later they follow at once"
 
 
@@ -347,7 +356,7 @@ def test_seats_are_an_odd_number(members: int, masters_max: int, seats: int) -> 
 
 def test_a_master_that_is_gone_for_long_gives_its_seat_to_somebody_who_is_here() -> None:
     cluster = cluster_of(4)
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     assert cluster.due_s() == 130.0
     cluster.now_s = 129.0
     cluster.settle()
@@ -362,7 +371,7 @@ def test_a_master_that_is_gone_for_long_gives_its_seat_to_somebody_who_is_here()
 
 def test_a_wait_that_ends_while_the_leader_plans_is_not_forgotten() -> None:
     cluster = cluster_of(4)
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     cluster.now_s = 129.999
     cluster.settle()
     cluster.now_s = 130.001
@@ -371,7 +380,7 @@ def test_a_wait_that_ends_while_the_leader_plans_is_not_forgotten() -> None:
 
 def test_a_new_term_gives_absent_masters_their_time_anew() -> None:
     cluster = cluster_of(4)
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     cluster.term += 2  # another one has led, and n2 was there and left again
     cluster.now_s = 130.0
     cluster.settle()
@@ -381,15 +390,15 @@ def test_a_new_term_gives_absent_masters_their_time_anew() -> None:
 
 def test_when_there_are_fewer_seats_the_dead_lose_theirs() -> None:
     cluster = cluster_of(3)
-    cluster.do(Dead("n1", 1))
+    cluster.do(DeathReport("n1", 1))
     cluster.lead("n2")
-    cluster.do(Depart("n3", 1, LEAVING))
+    cluster.do(DepartureRequest("n3", 1, LEAVING))
     assert cluster.view.masters == ("n2",)
 
 
 def test_a_seat_that_nobody_else_can_take_is_kept() -> None:
     cluster = cluster_of(3)
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     cluster.now_s = 1000.0
     before = cluster.view
     cluster.settle()
@@ -401,10 +410,10 @@ def test_a_seat_that_nobody_else_can_take_is_kept() -> None:
 
 def test_a_master_that_is_back_in_time_keeps_its_seat() -> None:
     cluster = cluster_of(4)
-    cluster.do(Dead("n2", 1))
+    cluster.do(DeathReport("n2", 1))
     cluster.now_s = 129.0
     cluster.do(join(2, incarnation=1001))
-    cluster.do(Dead("n2", 1001))
+    cluster.do(DeathReport("n2", 1001))
     cluster.now_s = 131.0
     cluster.settle()
     assert "n2" in cluster.view.masters, "it is offline for two seconds"
@@ -491,14 +500,14 @@ def test_refuses_what_is_no_event(wire: object) -> None:
 
 requests = st.one_of(
     st.builds(join, st.integers(1, 6), st.integers(1, 5), st.sampled_from([None, 7777])),
-    st.builds(Dead, st.sampled_from([f"n{i}" for i in range(1, 7)]), st.integers(1, 5)),
+    st.builds(DeathReport, st.sampled_from([f"n{i}" for i in range(1, 7)]), st.integers(1, 5)),
     st.builds(
-        Depart,
+        DepartureRequest,
         st.sampled_from([f"n{i}" for i in range(1, 7)]),
         st.integers(1, 5),
         st.sampled_from([DISCONNECTING, LEAVING, LEFT]),
     ),
-    st.builds(Install, st.sampled_from([PolicySource("P", "x"), DEFAULT_POLICY])),
+    st.builds(PlacementRequest, st.sampled_from([PolicySource("P", "x"), DEFAULT_POLICY])),
 )
 
 

@@ -22,7 +22,7 @@ from gostore.core.errors import (
 from gostore.core.events import Event
 from gostore.core.link_fault import LinkFault
 from gostore.core.slots import PolicySource
-from gostore.services.cls import Patience, masters
+from gostore.services.cls import JoinTimeouts, masters
 from tests.support.policies import REVERSED
 
 from .conftest import WAIT_S, is_master
@@ -223,7 +223,7 @@ def test_a_name_that_is_taken_is_refused(run: Run, tmp_path_factory: pytest.Temp
     async def scenario(nodes: Nodes) -> None:
         first, second = await nodes.launch(2)
         intruder = type(first)(tmp_path_factory.mktemp("other"), "n2", first.contact)
-        await intruder.boot(Patience(join_s=1.0))
+        await intruder.boot(JoinTimeouts(join_s=1.0))
         with pytest.raises((AlreadyExists, Unavailable), match="choose another"):
             await intruder.cls.start()
         await intruder.stop()
@@ -271,7 +271,7 @@ def test_nobody_at_the_address_is_one_clear_error(run: Run) -> None:
         (address,) = first.contact
         await nodes.kill("n1")
         lonely = type(first)(nodes.root, "n2", [address])
-        await lonely.boot(Patience(first_s=0.05, answer_s=0.1, join_s=0.5))
+        await lonely.boot(JoinTimeouts(first_s=0.05, answer_s=0.1, join_s=0.5))
         with pytest.raises(Unavailable, match=f"found no cluster to join at {address}"):
             await lonely.cls.start()
         await lonely.stop()

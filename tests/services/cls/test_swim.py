@@ -15,13 +15,13 @@ from gostore.services.cls.swim import (
     RELAYS_MAX,
     RUMOURS_MAX,
     SUSPECT,
-    Cleared,
-    Died,
+    MemberCleared,
+    MemberDied,
+    MemberRefuted,
+    MemberSuspected,
     Message,
-    Refuted,
     Rumour,
     Send,
-    Suspected,
     Swim,
 )
 
@@ -52,11 +52,11 @@ def test_silence_leads_to_indirect_probes_then_suspicion_then_death() -> None:
     assert ping.to not in {send.to for send in direct}
     assert all(send.message.seq == ping.message.seq for send in direct)
     effects = swim.tick(swim.due_s)
-    assert Suspected(ping.to, 1, True) in effects
+    assert MemberSuspected(ping.to, 1, True) in effects
     assert swim.in_status(SUSPECT) == {ping.to: 1}
     deaths = []
     while not deaths:
-        deaths = [effect for effect in swim.tick(swim.due_s) if isinstance(effect, Died)]
+        deaths = [effect for effect in swim.tick(swim.due_s) if isinstance(effect, MemberDied)]
     assert deaths[0].name in ("b", "c", "d", "e", "f")
     assert swim.status(deaths[0].name) == DEAD
 
@@ -70,7 +70,7 @@ def test_an_answer_ends_the_probe_directly_or_by_another(helper: bool) -> None:
         swim.tick(swim.due_s)
     assert swim.receive("c" if helper else ping.to, Message(ACK, ping.message.seq), 0.2) == []
     effects = swim.tick(swim.due_s)
-    assert not [effect for effect in effects if isinstance(effect, Suspected)]
+    assert not [effect for effect in effects if isinstance(effect, MemberSuspected)]
 
 
 def test_a_helper_pings_and_passes_the_answer_on() -> None:
@@ -87,7 +87,7 @@ def test_only_the_suspect_itself_raises_its_incarnation() -> None:
     assert swim.hear(Rumour("a", SUSPECT, 2), 0.0) == []
     assert swim.incarnation == 3
     refuted, word = swim.hear(Rumour("a", SUSPECT, 3), 0.0)
-    assert refuted == Refuted(4)
+    assert refuted == MemberRefuted(4)
     assert word == Send("b", Message(PING, 1, "", (Rumour("a", ALIVE, 4),))), "it is said at once"
     assert swim.incarnation == 4
 
@@ -106,7 +106,9 @@ def test_own_accusations_are_announced_at_once() -> None:
     swim = Swim("a", 1, FAST, random.Random(1), 0.0)
     for name in ("b", "c", "d", "e", "f"):
         swim.add(name, 1)
-    assert swim.hear(Rumour("b", SUSPECT, 1, ("c",)), 0.0) == [Suspected("b", 1, False)], "those of others are not"
+    assert swim.hear(Rumour("b", SUSPECT, 1, ("c",)), 0.0) == [MemberSuspected("b", 1, False)], (
+        "those of others are not"
+    )
     effects: list[object] = []
     while not (accused := [name for name, peer in swim._peers.items() if "a" in peer.accusers]):
         effects = swim.tick(swim.due_s)
@@ -154,13 +156,13 @@ def test_refuses_what_is_no_rumour(wire: object) -> None:
 def test_an_old_suspicion_does_not_kill_who_refuted_it() -> None:
     swim = pair()
     swim.hear(Rumour("b", SUSPECT, 1), 0.0)
-    assert swim.hear(Rumour("b", ALIVE, 2), 0.5) == [Cleared("b", 2)]
+    assert swim.hear(Rumour("b", ALIVE, 2), 0.5) == [MemberCleared("b", 2)]
     assert swim.hear(Rumour("b", SUSPECT, 1), 0.6) == []
     now_s = 0.6
     while now_s < 5.0:
         now_s = swim.due_s
         for effect in swim.tick(now_s):
-            assert not isinstance(effect, Died)
+            assert not isinstance(effect, MemberDied)
             if isinstance(effect, Send):
                 swim.receive(effect.to, Message(ACK, effect.message.seq), now_s)
 
@@ -172,8 +174,8 @@ def test_a_suspicion_of_the_next_life_starts_its_own_clock() -> None:
     deaths = []
     while not deaths:
         now_s = swim.due_s
-        deaths = [effect for effect in swim.tick(now_s) if isinstance(effect, Died)]
-    assert deaths == [Died("b", 2)]
+        deaths = [effect for effect in swim.tick(now_s) if isinstance(effect, MemberDied)]
+    assert deaths == [MemberDied("b", 2)]
     assert now_s == pytest.approx(0.9 + FAST.suspicion_s(2))
 
 
@@ -186,11 +188,11 @@ def test_the_dead_come_back_by_their_own_answer_a_new_life_or_the_roll_call() ->
         return swim
 
     swim = dead()
-    assert Cleared("b", 1) in swim.receive("b", Message(ACK, 12345), 9.0)
+    assert MemberCleared("b", 1) in swim.receive("b", Message(ACK, 12345), 9.0)
     swim = dead()
-    assert swim.hear(Rumour("b", ALIVE, 2), 9.0) == [Cleared("b", 2)]
+    assert swim.hear(Rumour("b", ALIVE, 2), 9.0) == [MemberCleared("b", 2)]
     swim = dead()
-    assert swim.vouch("b") == [Cleared("b", 1)]
+    assert swim.vouch("b") == [MemberCleared("b", 1)]
     assert swim.vouch("b") == []
     swim = dead()
     swim.add("b", 1001)
@@ -212,7 +214,7 @@ def test_who_was_late_himself_accuses_nobody() -> None:
     swim.receive(ping.to, Message(ACK, ping.message.seq), woke_s)
     swim.hear(Rumour("c", ALIVE, 2), woke_s)
     effects = swim.tick(swim.due_s)
-    assert not [effect for effect in effects if isinstance(effect, (Suspected, Died))]
+    assert not [effect for effect in effects if isinstance(effect, (MemberSuspected, MemberDied))]
     assert swim.counts["late"] == 1
 
 

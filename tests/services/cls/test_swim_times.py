@@ -14,13 +14,13 @@ from gostore.services.cls.swim import (
     PING_REQ,
     PROFILES,
     SUSPECT,
-    Cleared,
-    Died,
+    MemberCleared,
+    MemberDied,
+    MemberRefuted,
+    MemberSuspected,
     Message,
-    Refuted,
     Rumour,
     Send,
-    Suspected,
     Swim,
     SwimTunables,
 )
@@ -57,7 +57,7 @@ def test_the_times_of_a_probe_that_nobody_answers(profile: SwimTunables) -> None
     assert request == Send(other, Message(PING_REQ, 1, ping.to))
     assert swim.due_s == began_s + profile.period_s
     suspected, word, second = swim.tick(swim.due_s)
-    assert suspected == Suspected(ping.to, 1, True)
+    assert suspected == MemberSuspected(ping.to, 1, True)
     assert word == Send(other, Message(PING, 2, "", (Rumour(ping.to, SUSPECT, 1, ("a",)),)))
     assert isinstance(second, Send)
     assert (second.to, second.message.kind, second.message.seq) == (other, PING, 3)
@@ -69,7 +69,7 @@ def test_the_times_of_a_probe_that_nobody_answers(profile: SwimTunables) -> None
     while now_s < died_s:
         now_s = swim.due_s
         effects = swim.tick(now_s)
-        assert (Died(ping.to, 1) in effects) == (now_s >= died_s)
+        assert (MemberDied(ping.to, 1) in effects) == (now_s >= died_s)
         answer(swim, [send for send in sends(effects) if send.to == other], now_s)
     assert now_s == pytest.approx(died_s)
     assert swim.counts["died"] == 1
@@ -216,7 +216,7 @@ def test_silence_of_all_speaks_against_oneself_and_answers_for_it() -> None:
 
 def test_those_who_find_the_same_shorten_a_suspicion() -> None:
     swim = detector(*"bcdef", start_s=0.0)
-    assert swim.hear(Rumour("b", SUSPECT, 1, ("c",)), 0.1) == [Suspected("b", 1, False)]
+    assert swim.hear(Rumour("b", SUSPECT, 1, ("c",)), 0.1) == [MemberSuspected("b", 1, False)]
     peer = swim._peers["b"]
     assert peer.deadline_s == pytest.approx(0.1 + FAST.patience_s(6, 0))
     assert swim.hear(Rumour("b", SUSPECT, 1, ("c",)), 0.2) == []
@@ -240,7 +240,7 @@ def test_those_who_find_the_same_shorten_a_suspicion() -> None:
 def test_an_accusation_of_the_next_life_counts_anew() -> None:
     swim = detector(*"bcde", start_s=0.0)
     swim.hear(Rumour("b", SUSPECT, 1, ("c", "d", "e")), 0.1)
-    assert swim.hear(Rumour("b", SUSPECT, 2, ("d",)), 0.5) == [Suspected("b", 2, False)]
+    assert swim.hear(Rumour("b", SUSPECT, 2, ("d",)), 0.5) == [MemberSuspected("b", 2, False)]
     assert swim._peers["b"].accusers == ("d",)
     assert swim._peers["b"].deadline_s == pytest.approx(0.5 + FAST.patience_s(5, 0))
 
@@ -250,7 +250,7 @@ def test_a_probe_of_the_former_life_does_not_accuse_the_next() -> None:
     swim.tick(swim.due_s)
     swim.tick(swim.due_s)
     swim.add("b", 1001)
-    assert not [effect for effect in swim.tick(swim.due_s) if isinstance(effect, Suspected)]
+    assert not [effect for effect in swim.tick(swim.due_s) if isinstance(effect, MemberSuspected)]
     assert swim.status("b") == ALIVE
 
 
@@ -268,7 +268,7 @@ def accusations_of_a_deaf_member(swim: type[Swim]) -> int:
         network, rng = Network(6, seed, swim), random.Random(seed)
         network.cut = lambda source, to, rng=rng: to == "n0" and rng.random() < 0.9  # type: ignore[misc]
         network.run(30.0)
-        suspicions += sum(name == "n0" and effect.first_hand for _, name, effect in network.of_kind(Suspected))
+        suspicions += sum(name == "n0" and effect.first_hand for _, name, effect in network.of_kind(MemberSuspected))
     return suspicions
 
 
@@ -343,8 +343,8 @@ def test_words_about_oneself() -> None:
     for rumour, effects, incarnation in (
         (Rumour("a", ALIVE, 9), [], 5),
         (Rumour("a", SUSPECT, 4), [], 5),
-        (Rumour("a", SUSPECT, 5), [Refuted(6), Send("b", Message(PING, 1, "", (Rumour("a", ALIVE, 6),)))], 6),
-        (Rumour("a", SUSPECT, 8), [Refuted(9), Send("b", Message(PING, 2, "", (Rumour("a", ALIVE, 9),)))], 9),
+        (Rumour("a", SUSPECT, 5), [MemberRefuted(6), Send("b", Message(PING, 1, "", (Rumour("a", ALIVE, 6),)))], 6),
+        (Rumour("a", SUSPECT, 8), [MemberRefuted(9), Send("b", Message(PING, 2, "", (Rumour("a", ALIVE, 9),)))], 9),
     ):
         assert swim.hear(rumour, 0.0) == effects
         assert swim.incarnation == incarnation
@@ -369,7 +369,7 @@ def test_an_old_record_of_a_member_changes_nothing_and_a_newer_one_clears_it() -
     assert swim.in_status(ALIVE) == {"b": 4}
     assert swim.vouch("b") == swim.vouch("nobody") == []
     swim.hear(Rumour("b", SUSPECT, 4), 0.0)
-    assert swim.vouch("b") == [Cleared("b", 4)]
+    assert swim.vouch("b") == [MemberCleared("b", 4)]
     assert swim.hear(Rumour("b", ALIVE, 4), 0.0) == []
     assert swim.hear(Rumour("b", ALIVE, 5), 0.0) == [], "nobody had doubted it"
     assert (swim.counts["cleared"], swim.counts["suspected"]) == (1, 2)
@@ -479,8 +479,8 @@ def test_a_probe_ends_with_its_target() -> None:
 
 
 def test_records_are_values() -> None:
-    records = [Rumour("b", ALIVE, 1), Message(PING, 1), Send("b", Message(PING, 1)), Suspected("b", 1, True)]
-    records += [Cleared("b", 1), Died("b", 1), Refuted(1)]  # type: ignore[list-item]
+    records = [Rumour("b", ALIVE, 1), Message(PING, 1), Send("b", Message(PING, 1)), MemberSuspected("b", 1, True)]
+    records += [MemberCleared("b", 1), MemberDied("b", 1), MemberRefuted(1)]  # type: ignore[list-item]
     for record in records:
         assert hash(record) == hash(replace(record))
         with pytest.raises(FrozenInstanceError):

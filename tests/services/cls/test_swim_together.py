@@ -12,10 +12,10 @@ from gostore.services.cls.swim import (
     DEAD,
     PROFILES,
     SUSPECT,
-    Died,
+    MemberDied,
+    MemberSuspected,
     Rumour,
     Send,
-    Suspected,
     Swim,
 )
 
@@ -34,7 +34,7 @@ def test_after_a_crash_all_survivors_agree(count: int, seed: int) -> None:
     assert network.think(DEAD, victim) == [name for name in network.swims if name != victim]
     # Formula of Tunables, with room for loss: some round of probes, the suspicion, the spreading of the rumour.
     assert network.now_s - crashed_s < FAST.suspicion_s(count) + 12 * FAST.period_s
-    assert [entry for entry in network.of_kind(Died) if entry[2].name != victim] == []  # type: ignore[attr-defined]
+    assert [entry for entry in network.of_kind(MemberDied) if entry[2].name != victim] == []  # type: ignore[attr-defined]
 
 
 def false_deaths(swim: type[Swim], loss: float, seeds: range, seconds: float = 30.0) -> int:
@@ -42,7 +42,7 @@ def false_deaths(swim: type[Swim], loss: float, seeds: range, seconds: float = 3
     for seed in seeds:
         network = Network(8, seed, swim, loss)
         network.run(seconds)
-        total += len(network.of_kind(Died))
+        total += len(network.of_kind(MemberDied))
     return total
 
 
@@ -66,7 +66,7 @@ class WithoutSuspicion(Swim):
 
     def _suspect(self, peer, incarnation, by, now_s):  # type: ignore[no-untyped-def]
         effects = super()._suspect(peer, incarnation, by, now_s)
-        return [*effects, *(Died(peer.name, incarnation) for _ in effects)]
+        return [*effects, *(MemberDied(peer.name, incarnation) for _ in effects)]
 
 
 class WithoutHelp(WithoutSuspicion):
@@ -116,8 +116,8 @@ def test_a_link_that_is_cut_between_two_kills_nobody(seed: int) -> None:
     network = Network(5, seed)
     network.cut = lambda source, to: {source, to} == {"n1", "n2"}
     network.run(20.0)
-    assert network.of_kind(Died) == []
-    assert network.of_kind(Suspected) == []
+    assert network.of_kind(MemberDied) == []
+    assert network.of_kind(MemberSuspected) == []
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -129,9 +129,9 @@ def test_a_false_suspicion_is_refuted(seed: int) -> None:
     network.run(10.0, until=lambda: bool(network.think(SUSPECT, "n1")))
     network.cut = lambda source, to: False
     network.run(10.0)
-    suspects = [effect.name for _, _, effect in network.of_kind(Suspected)]  # type: ignore[attr-defined]
+    suspects = [effect.name for _, _, effect in network.of_kind(MemberSuspected)]  # type: ignore[attr-defined]
     assert "n1" in suspects
-    assert network.of_kind(Died) == []
+    assert network.of_kind(MemberDied) == []
     assert network.swims["n1"].incarnation > 1
     for name, swim in network.swims.items():
         if name != "n1":

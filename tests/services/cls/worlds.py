@@ -7,7 +7,7 @@ from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus import PROFILES
 from gostore.consensus.groups import Groups
-from gostore.services.cls import ClsService, next_incarnation
+from gostore.services.cls import MembershipService, next_incarnation
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal
 from tests.support.addresses import OfService
@@ -23,7 +23,7 @@ class Cluster:
         self.names = names
         self.profile = profile
         self.cache = RingCache()
-        self.services: dict[str, ClsService] = {}
+        self.services: dict[str, MembershipService] = {}
         self.histories: dict[tuple[int, int], View] = {}
         self.problems: list[str] = []
         for name in names:
@@ -55,7 +55,7 @@ class Cluster:
             config=config.comm,
         )
         groups = Groups(env, endpoint, wal, PROFILES[config.cls.profile])
-        cls = resolver.cls = ClsService(env, endpoint, wal, groups, config, cache=self.cache)
+        cls = resolver.cls = MembershipService(env, endpoint, wal, groups, config, cache=self.cache)
         endpoint.register(groups)
         endpoint.register(cls)
         await endpoint.start()

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from gostore.cluster.members import MASTERS_RING, Member, NodeState
-from gostore.cluster.view import RingSpec, View, changes_between, found
+from gostore.cluster.view import RingSpec, View, changes_between, initial_shard_members
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
@@ -18,7 +18,7 @@ from gostore.core.address import Address
 from gostore.core.errors import (
     Forgotten,
 )
-from gostore.core.keyvalue import Committed, Page, RequestId, Versioned, Write
+from gostore.core.keyvalue import CommitResult, Page, RequestId, VersionedValue, Write
 from gostore.services.db import DbService
 from gostore.services.db.catalogue import Container
 from gostore.sim.world import SimNode, World
@@ -72,9 +72,9 @@ class Db:
 
     async def get(
         self, container: str, key: str, path: Any = (), *, snapshot: Any = None, timeout_s: float | None = None
-    ) -> Versioned:
+    ) -> VersionedValue:
         pairs = list(map(list, (snapshot or {}).items()))
-        return Versioned.from_wire(await self.ask("get", container, key, list(path), pairs, timeout_s=timeout_s))
+        return VersionedValue.from_wire(await self.ask("get", container, key, list(path), pairs, timeout_s=timeout_s))
 
     async def scan(
         self,
@@ -99,10 +99,10 @@ class Db:
         request_id: RequestId | None = None,
         timeout_s: float | None = None,
         repeated: bool = False,
-    ) -> Committed:
+    ) -> CommitResult:
         args = [[read.to_wire() for read in reads], [write.to_wire() for write in writes]]
         request = None if request_id is None else request_id.to_wire()
-        return Committed.from_wire(await self.ask("commit", *args, request, repeated, timeout_s=timeout_s))
+        return CommitResult.from_wire(await self.ask("commit", *args, request, repeated, timeout_s=timeout_s))
 
 
 class Cluster:
@@ -163,7 +163,7 @@ class Cluster:
             incarnation = self.world.nodes[name].incarnation
             members[name] = Member(name=name, address=Address("0", 1, 1), state=state, incarnation=incarnation)
         view = View("test", self.view.epoch + 1, members, self.view.rings, cache=self.view.cache)
-        founders = self.view.founders or (found(view, self.settings["shards"]) if view.online else ())
+        founders = self.view.founders or (initial_shard_members(view, self.settings["shards"]) if view.online else ())
         self.view = replace(view, founders=founders)
         return self.view
 

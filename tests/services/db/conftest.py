@@ -11,13 +11,13 @@ import pytest
 from gostore.core.errors import Conflict, GoStoreError, error_from_wire
 from gostore.core.keyvalue import (
     SCAN_LIMIT_MAX,
-    Committed,
+    CommitResult,
     Entry,
     Page,
     PointRead,
     RangeRead,
     Read,
-    Versioned,
+    VersionedValue,
     Write,
     prefix_end,
 )
@@ -81,7 +81,7 @@ class MachineStore:
         *,
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
-    ) -> Versioned:
+    ) -> VersionedValue:
         shard = self.shard_of(key)
         machine = self.machines[shard]
         await Step()
@@ -91,7 +91,7 @@ class MachineStore:
         at = (snapshot or {}).get(shard)
         stored = machine.store.read(container, key, at)
         value, found = read_packed(None if stored is None else stored.packed, path)
-        return Versioned(
+        return VersionedValue(
             value, 0 if stored is None else stored.version, found, shard, machine.applied if at is None else at
         )
 
@@ -134,7 +134,7 @@ class MachineStore:
         request_id: Any = None,
         repeated: bool = False,
         timeout_s: float | None = None,
-    ) -> Committed:
+    ) -> CommitResult:
         parts: dict[int, tuple[list[Any], list[Any]]] = {}
         for write in writes:
             part = parts.setdefault(self.shard_of(write.key), ([], []))
@@ -146,17 +146,17 @@ class MachineStore:
         request = None if request_id is None else [*request_id.to_wire(), False]
         if len(parts) == 1:
             ((shard, (some_reads, some_writes)),) = parts.items()
-            return Committed({shard: succeed(self.apply(shard, "commit", request, some_reads, some_writes))})
+            return CommitResult({shard: succeed(self.apply(shard, "commit", request, some_reads, some_writes))})
         return await self.two_phases(parts, request)
 
-    async def two_phases(self, parts: dict[int, tuple[list[Any], list[Any]]], request: Any) -> Committed:
+    async def two_phases(self, parts: dict[int, tuple[list[Any], list[Any]]], request: Any) -> CommitResult:
         first, *others = parts
         outcome = self.apply(first, "begin", request, *parts[first], others, 1)
         while outcome[0] == "pending":
             await Step()
             outcome = self.machines[first].outcome_of(*request[:2]) or ["forgotten"]
         if outcome[0] != "begun":
-            return Committed({first: succeed(outcome)})
+            return CommitResult({first: succeed(outcome)})
         refusal = None
         for shard in others:
             await Step()
@@ -173,7 +173,7 @@ class MachineStore:
         self.apply(first, "forget", outcome[1])
         if refusal is not None:
             succeed(refusal)
-        return Committed(versions)
+        return CommitResult(versions)
 
 
 def succeed(outcome: list[Any]) -> int:

@@ -13,7 +13,7 @@ from gostore.core.errors import Corrupt, NotSupported
 from gostore.core.values import pack
 from gostore.services.db import machine as machine_module
 from gostore.services.db.machine import VALUE_SIZE_MAX, Restorer, ShardMachine, pack_command, unpack_command
-from gostore.services.db.shard import _written, apart
+from gostore.services.db.shard import _written, split_conflicting_commits
 from tests.support.shards import SIZE, ShardLog, restored
 
 
@@ -40,7 +40,7 @@ ids = st.builds(lambda shard, index: f"{shard}.1.{index}", st.sampled_from([0, 7
 together = st.lists(st.tuples(requests, reads, some_writes).map(list), min_size=1, max_size=4)
 commands = st.one_of(
     st.tuples(st.just("commit"), requests, reads, some_writes),
-    st.tuples(st.just("commits"), together.map(lambda items: apart(items)[0])),
+    st.tuples(st.just("commits"), together.map(lambda items: split_conflicting_commits(items)[0])),
     st.tuples(st.just("begin"), requests, reads, some_writes, st.just([1, 2]), st.just(1)),
     st.tuples(st.just("prepare"), ids, st.just(7), reads, some_writes),
     st.tuples(st.just("decide"), ids, st.booleans()),
@@ -102,7 +102,7 @@ def test_the_short_way_of_most_commits_leads_where_the_long_one_does(log: list[t
 
 @given(together)
 def test_commits_are_put_together_in_their_order_and_write_no_object_twice(items: list[list[Any]]) -> None:
-    batches = apart(items)
+    batches = split_conflicting_commits(items)
     assert [item for batch in batches for item in batch] == items
     for batch in batches:
         objects = [place for item in batch for place in {(write[1], write[2]) for write in item[2]}]
@@ -112,7 +112,7 @@ def test_commits_are_put_together_in_their_order_and_write_no_object_twice(items
 @pytest.mark.parametrize("writes", [None, 7, [5], [["set"]], [["set", [], {}, [], b""]], [{"a": 1}]])
 def test_what_cannot_be_read_is_put_together_and_refused(writes: Any) -> None:
     items = [[None, [], writes], [None, [], [write("a", 1)]]]
-    assert apart(items) == [items]
+    assert split_conflicting_commits(items) == [items]
     kind, (refused, done) = ShardLog().apply("commits", items)
     assert (kind, refused[:2], done) == ("each", ["error", "bad_request"], ["ok", 1])
 
@@ -125,7 +125,7 @@ def test_commits_of_one_entry_do_what_they_do_in_an_entry_each(
     for log in (together, alone):
         for command in before:
             log.apply(*command)
-    batch = apart(items)[0]
+    batch = split_conflicting_commits(items)[0]
     for item in batch:
         known = [point(key, together.machine.store.version("c", key)) for key in data.draw(st.sets(keys, max_size=2))]
         item[1] = [*item[1], *known]  # what it read is current, unless another one of the batch has replaced it

@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import TooLarge
-from gostore.services.db.memory import GROWTH_BYTES_S, LOOK_S, LOOK_S_MAX, SPARE_BYTES_MIN, adds
+from gostore.services.db.memory import GROWTH_BYTES_S, LOOK_S, LOOK_S_MAX, SPARE_BYTES_MIN, is_new_additive_write
 from gostore.sim import SimCluster
 
 MIB = 1024 * 1024
@@ -100,4 +100,4 @@ def test_a_node_looks_seldom_while_much_is_free_and_in_time_when_it_is_used_up()
     ],
 )
 def test_what_is_refused(request_: Any, writes: list[Any], expected: bool) -> None:
-    assert adds(request_, writes) is expected
+    assert is_new_additive_write(request_, writes) is expected

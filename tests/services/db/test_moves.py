@@ -12,7 +12,7 @@ from gostore.cluster.members import Member, NodeState
 from gostore.cluster.view import RingSpec, View
 from gostore.consensus import Configuration
 from gostore.core.address import Address
-from gostore.services.db.moves import Move, can_go_on, next_move, plan
+from gostore.services.db.moves import Move, has_live_majority, next_move, plan
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 
@@ -37,10 +37,10 @@ def test_a_voter_that_may_come_back_keeps_its_seat_where_nobody_else_can_take_it
 
 def test_a_group_goes_on_only_with_a_living_majority() -> None:
     view = view_of(a=NodeState.OFFLINE, b=NodeState.ONLINE, c=NodeState.LEAVING)
-    assert can_go_on(view, "abc")
-    assert can_go_on(view, "b")
-    assert not can_go_on(view, "ab")
-    assert not can_go_on(view, ("b", "unknown"))
+    assert has_live_majority(view, "abc")
+    assert has_live_majority(view, "b")
+    assert not has_live_majority(view, "ab")
+    assert not has_live_majority(view, ("b", "unknown"))
 
 
 def move(

@@ -9,7 +9,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import Write
 from gostore.core.values import unpack
 from gostore.services.db import database
-from gostore.services.db.pages import share_of
+from gostore.services.db.pages import rows_per_shard
 from gostore.services.db.shard import Shard
 
 from .bed import begin, play
@@ -17,8 +17,8 @@ from .bed import begin, play
 
 @pytest.mark.parametrize("limit", [1, 10, 1000])
 def test_a_share_covers_the_limit(limit):
-    assert share_of(limit, 1) == limit
-    assert limit / 16 < share_of(limit, 16) <= limit
+    assert rows_per_shard(limit, 1) == limit
+    assert limit / 16 < rows_per_shard(limit, 16) <= limit
 
 
 @pytest.mark.parametrize("separator", [None, "/"])

@@ -21,7 +21,7 @@ from gostore.core.errors import (
     NotOwner,
     Unavailable,
 )
-from gostore.core.keyvalue import Versioned
+from gostore.core.keyvalue import VersionedValue
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication
 from gostore.sim.world import World
 
@@ -146,7 +146,7 @@ def test_a_stale_read_needs_no_majority() -> None:
         for name in (second, third):
             cluster.crash(name, told=False)
         for name in (first, outside):
-            assert Versioned.from_wire(await cluster.db(name).ask("get", "t", key, [], None, "stale")).value == 1
+            assert VersionedValue.from_wire(await cluster.db(name).ask("get", "t", key, [], None, "stale")).value == 1
         with pytest.raises(Unavailable):
             await cluster.db(first).get("t", key, timeout_s=1.0)
         with pytest.raises(BadRequest, match="linearizable, stale"):

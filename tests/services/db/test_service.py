@@ -21,7 +21,7 @@ from gostore.core.errors import (
     Unavailable,
     WrongType,
 )
-from gostore.core.keyvalue import Committed, PointRead, Write
+from gostore.core.keyvalue import CommitResult, PointRead, Write
 from gostore.services.db.database import TRANSACTION_SIZE_BYTES_MAX
 
 from .bed import Cluster, begin, play, put, until
@@ -258,7 +258,7 @@ def test_a_repeated_batch_that_reached_nobody_may_have_happened(repeated: bool) 
         database = cluster.services["n1"].database
 
         async def commit_all(wanted: Any, *, repeated: bool) -> list[Any]:
-            return [Unavailable("nobody leads"), Conflict("was changed"), Committed({0: 7})]
+            return [Unavailable("nobody leads"), Conflict("was changed"), CommitResult({0: 7})]
 
         database.commit_all = commit_all  # type: ignore[method-assign]
         items = [packing.pack(([], [put(key, 1).to_wire()], ["me", 1])) for key in "abc"]
@@ -278,7 +278,7 @@ def test_a_slow_drop_touches_only_the_container_that_it_found(when: str) -> None
         slow, at = cluster.services["n1"].database, {"reached": False, "goes on": False}
         commit = slow.commit
 
-        async def commit_slowly(reads: Any, writes: Any, **more: Any) -> Committed:
+        async def commit_slowly(reads: Any, writes: Any, **more: Any) -> CommitResult:
             if writes[0].operation == ("set" if when == "before it is marked" else "delete"):
                 at["reached"] = True
                 await until(lambda: at["goes on"])

@@ -15,7 +15,7 @@ from gostore.core.errors import BadRequest, Conflict
 from gostore.core.keyvalue import PointRead, RangeRead, Read, RequestId, Write
 from gostore.core.transaction import Transaction, transact
 from gostore.services.db.mvcc import Store
-from gostore.services.db.transaction import LockTable, find_clash
+from gostore.services.db.transaction import LockTable, find_validation_conflict
 
 KEYS = ["a", "b", "c/1", "c/2"]
 operations = st.one_of(
@@ -304,17 +304,17 @@ def test_a_lock_is_released_as_a_whole() -> None:
     locks.acquire("1", reads, [("c", "w"), ("c", "both")])
     locks.acquire("2", [PointRead("c", "r", 0)], [])
     checks: list[Callable[[], Any]] = [
-        lambda: find_clash(store, locks, [], [("c", "y")]),
-        lambda: find_clash(store, locks, [], [("c", "w")]),
-        lambda: find_clash(store, locks, [RangeRead("c", "v", None, 0, 0, 0)], []),
+        lambda: find_validation_conflict(store, locks, [], [("c", "y")]),
+        lambda: find_validation_conflict(store, locks, [], [("c", "w")]),
+        lambda: find_validation_conflict(store, locks, [RangeRead("c", "v", None, 0, 0, 0)], []),
     ]
     assert all(check() is not None for check in checks)
     locks.release("1")
     assert [check() for check in checks] == [None, None, None]
-    assert find_clash(store, locks, [], [("c", "r")]) is not None
+    assert find_validation_conflict(store, locks, [], [("c", "r")]) is not None
     locks.release("2")
     locks.release("2")
-    assert find_clash(store, locks, [], [("c", "r")]) is None
+    assert find_validation_conflict(store, locks, [], [("c", "r")]) is None
 
 
 def names(*of: str) -> st.SearchStrategy[str]:
@@ -353,7 +353,7 @@ def test_locks_stand_against_what_the_definition_says(steps: list[Any], asked: l
         if isinstance(step, int):
             held.pop(f"t{step}", None)
             locks.release(f"t{step}")
-        elif find_clash(store, locks, *step) is None:
+        elif find_validation_conflict(store, locks, *step) is None:
             held[f"t{number}"] = step
             locks.acquire(f"t{number}", *step)
         written = [place for _, writes in held.values() for place in writes]
@@ -362,17 +362,17 @@ def test_locks_stand_against_what_the_definition_says(steps: list[Any], asked: l
         for place in EVERYWHERE:
             assert locks.against_read(*place) == (place in written)
             assert locks.against_write(*place) == (place in written or any(within(place, one) for one in read))
-            clash = find_clash(store, locks, [], [place])
+            clash = find_validation_conflict(store, locks, [], [place])
             assert (clash is not None) == locks.against_write(*place)
             assert clash is None or (clash[:2], clash.lock) == (place, True)
-            clash = find_clash(store, locks, [PointRead(*place)], [])
+            clash = find_validation_conflict(store, locks, [PointRead(*place)], [])
             assert (clash is not None) == (place in written)
             assert clash is None or (clash[:2], clash.lock) == (place, True)
         for one in asked:
             inside = [place for place in written if within(place, one)]
             key = locks.against_range(one.container, one.start, one.end)
             assert (key is None) if not inside else ((one.container, key) in inside)
-            clash = find_clash(store, locks, [one], [])
+            clash = find_validation_conflict(store, locks, [one], [])
             assert (clash is None) if not inside else (clash is not None and clash[:2] in inside and clash.lock)
 
 
@@ -382,7 +382,7 @@ def test_a_point_read_holds_for_the_version_that_it_saw_and_no_other(now: int, s
     store, offset = Store(), 10**9
     if now:
         store.write("c", "k", b"", now + offset)
-    clash = find_clash(store, LockTable(), [PointRead("c", "k", seen + offset if seen else 0)], [])
+    clash = find_validation_conflict(store, LockTable(), [PointRead("c", "k", seen + offset if seen else 0)], [])
     if seen == now:
         assert clash is None
     else:
@@ -395,7 +395,7 @@ def test_a_range_read_holds_for_its_fingerprint_and_no_other(seen: tuple[int, in
     store = Store()
     store.write("c", "k1", b"", 1)
     store.write("c", "k2", b"", 2)
-    clash = find_clash(store, LockTable(), [RangeRead("c", "k", None, 0, *seen)], [])
+    clash = find_validation_conflict(store, LockTable(), [RangeRead("c", "k", None, 0, *seen)], [])
     assert (clash is None) == (seen == (2, 2))
     assert clash is None or (clash[:2], clash.lock) == (("c", "k"), False)
 
@@ -406,6 +406,6 @@ def test_what_changed_is_told_rather_than_what_is_locked() -> None:
     store.write("c", "k", b"", 7)
     locks.acquire("1", [], [("c", "k")])
     for stale in (PointRead("c", "k", 6), RangeRead("c", "k", None, 0, 1, 6)):
-        clash = find_clash(store, locks, [stale], [("c", "k")])
+        clash = find_validation_conflict(store, locks, [stale], [("c", "k")])
         assert clash is not None
         assert not clash.lock

@@ -10,7 +10,7 @@ from gostore.core.errors import BadRequest, GoStoreError, TooLarge, WrongType
 from gostore.core.keyvalue import Operation, Path
 from gostore.core.values import MISSING, add_at, delete_at, pack, set_at, unpack
 from gostore.services.db import values as values_module
-from gostore.services.db.values import Room, Step, evaluate, read_packed
+from gostore.services.db.values import EvaluationBudget, Step, evaluate, read_packed
 
 SIZE = 1 << 20
 documents = st.dictionaries(st.sampled_from("abc"), st.integers(-99, 99) | st.none() | st.text(max_size=3), max_size=3)
@@ -21,7 +21,7 @@ def packed(value: Any) -> bytes:
 
 
 def one(before: bytes | None, operation: Operation, path: Path, operand: bytes, size: int = SIZE) -> bytes | None:
-    return evaluate(before, [(operation, path, operand)], size, Room(size))
+    return evaluate(before, [(operation, path, operand)], size, EvaluationBudget(size))
 
 
 @given(st.none() | documents.map(packed), st.text(max_size=5))
@@ -106,7 +106,7 @@ def test_many_writes_come_to_what_one_after_the_other_does(before: Any, writes: 
     except GoStoreError as error:
         expected = error.code
     try:
-        found: Any = evaluate(start, wire, SIZE, Room(SIZE))
+        found: Any = evaluate(start, wire, SIZE, EvaluationBudget(SIZE))
     except GoStoreError as error:
         found = error.code
     assert found == expected
@@ -120,7 +120,7 @@ def test_an_object_is_unpacked_and_packed_once(monkeypatch: pytest.MonkeyPatch) 
         called = getattr(values_module, name)
         counted = lambda value, *more, name=name, called=called: calls.append(name) or called(value, *more)  # noqa: E731
         monkeypatch.setattr(values_module, name, counted)
-    after = evaluate(before, [("add", ("a", place), packed(1)) for place in range(100)], SIZE, Room(SIZE))
+    after = evaluate(before, [("add", ("a", place), packed(1)) for place in range(100)], SIZE, EvaluationBudget(SIZE))
     assert unpack(after or b"") == {"a": [*range(1, 101), *range(100, 1000)]}
     assert calls.count("unpack") == 101  # the object, and what is added each time
     assert calls.count("pack_checked") == 1
@@ -129,9 +129,9 @@ def test_an_object_is_unpacked_and_packed_once(monkeypatch: pytest.MonkeyPatch) 
 def test_the_size_is_that_at_the_end() -> None:
     big = packed("x" * 60)
     writes: list[Step] = [("set", ("a",), big), ("set", ("b",), big), ("delete", ("a",), packed(None))]
-    assert evaluate(None, writes, 100, Room(100)) == packed({"b": "x" * 60})
+    assert evaluate(None, writes, 100, EvaluationBudget(100)) == packed({"b": "x" * 60})
     with pytest.raises(TooLarge, match="at most 100"):
-        evaluate(None, writes[:2], 100, Room(100))
+        evaluate(None, writes[:2], 100, EvaluationBudget(100))
 
 
 def test_nothing_is_created_that_cannot_be_stored(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -147,10 +147,10 @@ def test_nothing_is_created_that_cannot_be_stored(monkeypatch: pytest.MonkeyPatc
 def test_what_one_transaction_changes_inside_objects_is_bounded() -> None:
     filled = ("a", *(65535,) * 15)
     writes: list[Step] = [("add", filled, packed(1)), ("delete", ("a",), packed(None))]
-    assert evaluate(None, writes * 10, SIZE, Room(SIZE)) == packed({})
+    assert evaluate(None, writes * 10, SIZE, EvaluationBudget(SIZE)) == packed({})
     with pytest.raises(TooLarge, match="split it into several"):
-        evaluate(None, writes * 20, SIZE, Room(SIZE))
-    room, document = Room(SIZE), packed(["x" * 1_000_000])
+        evaluate(None, writes * 20, SIZE, EvaluationBudget(SIZE))
+    room, document = EvaluationBudget(SIZE), packed(["x" * 1_000_000])
     for _ in range(16):
         evaluate(document, [("set", (0,), packed(1))], SIZE, room)
     with pytest.raises(TooLarge, match="split it into several"):

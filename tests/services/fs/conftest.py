@@ -23,7 +23,7 @@ from gostore.core.address import Address
 from gostore.core.errors import Conflict, Corrupt, GoStoreError, NotFound, Timeout, error_from_wire
 from gostore.core.keyvalue import (
     SCAN_LIMIT_MAX,
-    Committed,
+    CommitResult,
     Entry,
     Page,
     PointRead,
@@ -31,7 +31,7 @@ from gostore.core.keyvalue import (
     Read,
     RequestId,
     Rows,
-    Versioned,
+    VersionedValue,
     Write,
     prefix_end,
 )
@@ -92,7 +92,7 @@ class FakeKeyValue:
         self.objects: dict[str, dict[str, tuple[bytes, int]]] = {}
         self.separators: dict[str, str | None] = {}
         self.index = [0] * SHARDS
-        self.outcomes: dict[RequestId, Committed | Conflict] = {}
+        self.outcomes: dict[RequestId, CommitResult | Conflict] = {}
         self.before: Callable[[str, Any], Any] = lambda _operation, _details: None
         self.after: Callable[[Any], None] = lambda _writes: None
         self.commits = 0
@@ -126,14 +126,14 @@ class FakeKeyValue:
     async def containers(self) -> dict[str, dict[str, Any]]:
         return {name: {"separator": self.separators[name]} for name in sorted(self.objects)}
 
-    async def get(self, container: str, key: str, path: Any = (), **_: Any) -> Versioned:
+    async def get(self, container: str, key: str, path: Any = (), **_: Any) -> VersionedValue:
         await self._turns()
         await self._hook("get", (container, key))
         found = self._container(container).get(key)
         shard = self.shard(container, key)
         if found is None:
-            return Versioned(None, 0, False, shard, self.index[shard])
-        return Versioned(msgpack.unpackb(found[0]), found[1], True, shard, self.index[shard])
+            return VersionedValue(None, 0, False, shard, self.index[shard])
+        return VersionedValue(msgpack.unpackb(found[0]), found[1], True, shard, self.index[shard])
 
     async def scan(
         self,
@@ -203,7 +203,7 @@ class FakeKeyValue:
         request_id: RequestId | None = None,
         repeated: bool = False,
         timeout_s: float | None = None,
-    ) -> Committed:
+    ) -> CommitResult:
         await self._turns()
         await self._hook("commit", writes)
         if request_id is not None and request_id in self.outcomes:
@@ -229,7 +229,7 @@ class FakeKeyValue:
             else:
                 version = self.index[self.shard(write.container, write.key)]
                 objects[write.key] = (msgpack.packb(write.value), version)
-        done = Committed({shard: self.index[shard] for shard in shards})
+        done = CommitResult({shard: self.index[shard] for shard in shards})
         if request_id is not None:
             self.outcomes[request_id] = done
         self.commits += 1

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest, Corrupt, Fenced, NotFound
-from gostore.services.fs.chunks import Holder, checked_key
+from gostore.services.fs.chunks import LocalChunks, checked_key
 from gostore.services.fs.replicas import STRAGGLER_S
 
 DATA = b"some content"
@@ -43,9 +43,9 @@ class SlowBlobs:
         return sorted(self.data)
 
 
-def holder(kit: SimpleNamespace) -> tuple[Holder, Any]:
+def holder(kit: SimpleNamespace) -> tuple[LocalChunks, Any]:
     blobs: Any = SlowBlobs()
-    return Holder(kit.make_env("n1"), blobs, lambda: 5), blobs
+    return LocalChunks(kit.make_env("n1"), blobs, lambda: 5), blobs
 
 
 def test_what_was_promised_after_the_mark_is_kept(kit: SimpleNamespace) -> None:
@@ -92,7 +92,7 @@ def test_what_is_being_stored_is_told_to_those_who_ask_for_it(kit: SimpleNamespa
 def test_a_node_that_is_behind_removes_nothing_until_it_has_caught_up(kit: SimpleNamespace) -> None:
     async def main() -> None:
         epoch = 5
-        held = Holder(kit.make_env("n1"), SlowBlobs(), lambda: epoch)  # type: ignore[arg-type]
+        held = LocalChunks(kit.make_env("n1"), SlowBlobs(), lambda: epoch)  # type: ignore[arg-type]
         await held.put(KEY, DATA)
         held.heard(6)
         held.heard(4)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from gostore.client.listings import Listed
+from gostore.client.listings import ListedEntry
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.keyvalue import Write
 from gostore.services.fs import listing
@@ -22,7 +22,7 @@ async def walk(cluster: Any, node: str, top: str) -> tuple[dict[str, Any], int]:
         answer = await cluster.ask(node, "list_together", waiting[: listing.FOLDERS_MAX])
         calls += 1
         for folder, entries in answer["folders"]:
-            found.setdefault(folder, []).extend(Listed(*entry) for entry in entries)
+            found.setdefault(folder, []).extend(ListedEntry(*entry) for entry in entries)
         waiting = waiting[listing.FOLDERS_MAX :] + answer["left"]
     return found, calls
 
@@ -50,7 +50,7 @@ def test_each_directory_is_listed_once_as_it_is_alone(
             for folder, entries in found.items():
                 alone = (await cluster.ask("n1", "list", folder))["children"]
                 assert [entry._replace(modified=entry.modified_ns) for entry in entries] == [
-                    Listed.from_header(child) for child in alone
+                    ListedEntry.from_header(child) for child in alone
                 ]
             assert (calls == 1) == (room > 3 and not elsewhere)
             below, _ = await walk(cluster, "n1", "/a/b")

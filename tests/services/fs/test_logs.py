@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.services.fs.logs import ROOT_ID, SPARE_IDS_MAX, Logs, own_key
+from gostore.services.fs.logs import ROOT_ID, SPARE_IDS_MAX, NamespaceShards, own_key
 
 FOLDERS = st.lists(st.text(min_size=1, max_size=5), max_size=3).map(tuple)
 
 
 @given(FOLDERS, st.sampled_from([1, 2, 16, 1024]), st.integers(0, 9999))
 def test_the_log_follows_from_the_request(folder: tuple[str, ...], shards: int, log: int) -> None:
-    logs = Logs(shards)
+    logs = NamespaceShards(shards)
     home = logs.home(folder)
     for unnamed in ("client-1.1.files", "client-1.1.files@", f"client-1.1.files@{shards}", "client-1@3.files"):
         assert logs.deciding(unnamed, folder) == home
@@ -24,7 +24,7 @@ def test_the_log_follows_from_the_request(folder: tuple[str, ...], shards: int, 
 
 @pytest.mark.parametrize("shards", [1, 16, 1024])
 def test_a_directory_is_in_the_shard_of_its_path(shards: int) -> None:
-    logs, rng = Logs(shards), random.Random(1)
+    logs, rng = NamespaceShards(shards), random.Random(1)
     drawn = 0
 
     def new_id() -> str:

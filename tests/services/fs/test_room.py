@@ -12,7 +12,7 @@ import pytest
 from gostore.core.errors import NotFound
 from gostore.services.fs import room as rooms
 from gostore.services.fs.filesystem import READ_SIZE_BYTES_MAX
-from gostore.services.fs.room import PLACES_MIN, STALLED_S, UNCOUNTED_BYTES, Room
+from gostore.services.fs.room import PLACES_MIN, STALLED_S, UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.uploads import Writer
 
 CHUNK = 128 * 1024
@@ -28,7 +28,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.usefixtures("small")
 def test_places_are_given_in_turn_and_none_is_lost_with_who_gave_up(kit: SimpleNamespace) -> None:
     async def main() -> None:
-        room, rng, served = Room(CHUNK), random.Random(1), []
+        room, rng, served = TransferBudget(CHUNK), random.Random(1), []
 
         async def transfer(number: int) -> None:
             await room.take()
@@ -54,7 +54,7 @@ def test_places_are_given_in_turn_and_none_is_lost_with_who_gave_up(kit: SimpleN
 
 def test_a_slow_disk_gets_no_more_to_do(kit: SimpleNamespace) -> None:
     async def main() -> None:
-        room = Room(1 << 40)
+        room = TransferBudget(1 << 40)
         for _ in range(PLACES_MIN):
             await room.take()
         room.storing = PLACES_MIN
@@ -70,7 +70,7 @@ def test_a_slow_disk_gets_no_more_to_do(kit: SimpleNamespace) -> None:
 
 def test_idle_holders_delay_others_and_do_not_block_them(kit: SimpleNamespace) -> None:
     async def main() -> None:
-        room = Room(1 << 40)
+        room = TransferBudget(1 << 40)
         for _ in range(PLACES_MIN):
             await room.take()
         assert not room.try_take()

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import GoStoreError, Timeout, Unavailable
-from gostore.core.keyvalue import Committed, RequestId
+from gostore.core.keyvalue import CommitResult, RequestId
 from gostore.services.fs.transactions import COMMIT_REPEATS_MAX, Transactions
 
 
@@ -20,11 +20,11 @@ class Doubtful:
         self.errors = list(errors)
         self.asked: list[tuple[RequestId, bool]] = []
 
-    async def commit(self, _reads: Any, _writes: Any, *, request_id: RequestId, repeated: bool) -> Committed:
+    async def commit(self, _reads: Any, _writes: Any, *, request_id: RequestId, repeated: bool) -> CommitResult:
         self.asked.append((request_id, repeated))
         if self.errors:
             raise self.errors.pop(0)
-        return Committed({0: 7})
+        return CommitResult({0: 7})
 
 
 def test_a_repeat_says_that_it_is_one(kit: SimpleNamespace) -> None:

@@ -58,15 +58,15 @@ from gostore.comm import Reply
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner, Timeout, TooLarge, Unavailable
 from gostore.core.stamps import HybridClock
 from gostore.services.db.lessons.stamped import (
-    Stamped,
-    StampedLog,
+    TimestampedEntry,
+    TimestampedLog,
     Vector,
     from_wire,
     pack_entry,
     to_wire,
     unpack_entry,
 )
-from gostore.services.db.replication import Group, ShardStatus, together
+from gostore.services.db.replication import Group, ShardStatus, gather_tasks
 
 QUORUM_FROM: Final = 1 << 18
 """The group id of shard 0 in the node's write-ahead log under the policy ``quorum``. Shard n has this id plus n."""
@@ -97,7 +97,7 @@ TAG_BITS: Final = 8
 """The number of low timestamp bits that identify the node, so that two nodes rarely create the same timestamp."""
 
 
-def tagged(stamp: int, name: str) -> int:
+def tag_timestamp(stamp: int, name: str) -> int:
     """Return the first timestamp at or after ``stamp`` whose low bits are the hash of the node's ``name``."""
     size = 1 << TAG_BITS
     return stamp + (xxh3_64_intdigest(name.encode()) - stamp) % size
@@ -142,7 +142,7 @@ class Quorum:
     def __init__(self, group: Group) -> None:
         self._group = group
         self._number = QUORUM_FROM + group.shard  # The shard's group id in the node's write-ahead log.
-        self._log = StampedLog()
+        self._log = TimestampedLog()
         self._clock = HybridClock()
         self._origin_count = 0
         self._origin = ""
@@ -230,17 +230,17 @@ class Quorum:
         finally:
             del self._outcomes[entry.name]
 
-    def _stamp(self, payload: bytes) -> Stamped:
+    def _stamp(self, payload: bytes) -> TimestampedEntry:
         log, shard = self._log, self._group.shard
         if len(log.entries) >= LOG_ENTRIES_MAX or log.size_bytes + len(payload) > LOG_SIZE_BYTES_MAX:
             raise TooLarge(
                 f"shard {shard} is full: {len(log.entries)} commands, {log.size_bytes} bytes. The policy quorum is a "
                 "lesson and never compacts its log: start a new cluster, or use raft"
             )
-        stamp = self._clock.last = tagged(self._clock.tick(self._group.env.wall_ms()), self._group.name)
-        return Stamped(stamp, self._origin, log.count(self._origin) + 1, payload)
+        stamp = self._clock.last = tag_timestamp(self._clock.tick(self._group.env.wall_ms()), self._group.name)
+        return TimestampedEntry(stamp, self._origin, log.count(self._origin) + 1, payload)
 
-    async def _replicate(self, entry: Stamped, needed: int, deadline_s: float) -> None:
+    async def _replicate(self, entry: TimestampedEntry, needed: int, deadline_s: float) -> None:
         tasks, shard, others = self._group.env.tasks, self._group.shard, self._others
         tally = _Tally(needed, 1 + len(others))
         tasks.start(self._sync(tally), name=f"db-sync-{shard}")
@@ -267,7 +267,7 @@ class Quorum:
         finally:
             tally.note(synced)
 
-    async def _push(self, name: str, entry: Stamped, tally: _Tally) -> None:
+    async def _push(self, name: str, entry: TimestampedEntry, tally: _Tally) -> None:
         synced = False
         self._in_flight += 1
         try:
@@ -317,7 +317,7 @@ class Quorum:
 
     # Messages between replicas
 
-    async def _send(self, entries: list[Stamped], name: str) -> Vector:
+    async def _send(self, entries: list[TimestampedEntry], name: str) -> Vector:
         """Send entries to a replica, and return its version vector after it has synced them.
 
         The replica ignores entries whose predecessors it lacks.
@@ -377,7 +377,7 @@ class Quorum:
 
     # The log and the state
 
-    def _take(self, entries: Iterable[Stamped], *, quiet: bool = True) -> None:
+    def _take(self, entries: Iterable[TimestampedEntry], *, quiet: bool = True) -> None:
         """Log and apply the new ones among ``entries``. They are durable after the next ``wal.sync()``.
 
         ``quiet`` means that another node serves these commands, so this one applies them as a backup. Raises the errors
@@ -457,7 +457,7 @@ class Quorum:
 
     async def _exchange_all(self, names: list[str]) -> bool:
         exchanges = (self._exchange(name) for name in names)
-        return all(await together(self._group.env, f"db-exchange-{self._group.shard}", exchanges))
+        return all(await gather_tasks(self._group.env, f"db-exchange-{self._group.shard}", exchanges))
 
     async def _catch_up(self) -> bool:
         """Exchange entries with all other online replicas, and return whether this one can now serve requests."""
@@ -486,7 +486,7 @@ class Quorum:
             return False
         if self._owners != owners or self._log.vector != held:
             return False
-        self._log = StampedLog()
+        self._log = TimestampedLog()
         self._new_origin()
         self._checkpoints.clear()
         self._applied = self._index = 0

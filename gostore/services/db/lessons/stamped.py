@@ -23,7 +23,7 @@ BATCH_SIZE_BYTES_MAX: Final = 256 * 1024
 BATCH_ENTRIES_MAX: Final = 1024
 
 
-class Stamped(NamedTuple):
+class TimestampedEntry(NamedTuple):
     """A log entry, ordered by its hybrid logical timestamp ``stamp``, with ties broken by origin and number."""
 
     stamp: int
@@ -36,13 +36,13 @@ class Stamped(NamedTuple):
         return self.origin, self.number
 
 
-class StampedLog:
+class TimestampedLog:
     """A log whose ``entries`` are sorted by timestamp. Its version ``vector`` counts the entries per origin."""
 
     def __init__(self) -> None:
-        self.entries: list[Stamped] = []
+        self.entries: list[TimestampedEntry] = []
         self.size_bytes = 0
-        self._by_origin: dict[str, list[Stamped]] = {}
+        self._by_origin: dict[str, list[TimestampedEntry]] = {}
 
     @property
     def vector(self) -> dict[str, int]:
@@ -51,11 +51,11 @@ class StampedLog:
     def count(self, origin: str) -> int:
         return len(self._by_origin.get(origin, ()))
 
-    def is_next(self, entry: Stamped) -> bool:
+    def is_next(self, entry: TimestampedEntry) -> bool:
         """Return whether the entry can be added: it is the next one from its origin."""
         return entry.number == self.count(entry.origin) + 1
 
-    def add(self, entry: Stamped) -> int:
+    def add(self, entry: TimestampedEntry) -> int:
         """Insert an entry and return its position in timestamp order. :meth:`is_next` must hold for it."""
         assert self.is_next(entry), f"entry {entry.number} of {entry.origin} after {self.count(entry.origin)}"
         self._by_origin.setdefault(entry.origin, []).append(entry)
@@ -68,9 +68,9 @@ class StampedLog:
         """Return whether this log has all the entries that the version ``vector`` counts."""
         return all(self.count(origin) >= number for origin, number in vector.items())
 
-    def lacking(self, vector: Vector) -> list[Stamped]:
+    def lacking(self, vector: Vector) -> list[TimestampedEntry]:
         """Return one message's worth of the entries that a replica with this vector lacks, in order per origin."""
-        batch: list[Stamped] = []
+        batch: list[TimestampedEntry] = []
         size = 0
         for origin, entries in self._by_origin.items():
             for entry in entries[vector.get(origin, 0) :]:
@@ -81,7 +81,7 @@ class StampedLog:
         return batch
 
 
-def to_wire(entries: Iterable[Stamped]) -> tuple[list[list[Any]], bytes]:
+def to_wire(entries: Iterable[TimestampedEntry]) -> tuple[list[list[Any]], bytes]:
     """Serialize entries as a list of headers (stamp, origin, number, size) and their concatenated payloads."""
     heads, payloads = [], []
     for entry in entries:
@@ -90,26 +90,26 @@ def to_wire(entries: Iterable[Stamped]) -> tuple[list[list[Any]], bytes]:
     return heads, b"".join(payloads)
 
 
-def from_wire(heads: Iterable[Any], data: bytes) -> Iterator[Stamped]:
+def from_wire(heads: Iterable[Any], data: bytes) -> Iterator[TimestampedEntry]:
     """Yield the entries that :func:`to_wire` serialized. Raises ``Corrupt`` if the sizes do not match ``data``."""
     offset = 0
     for stamp, origin, number, size in heads:
-        yield Stamped(int(stamp), str(origin), int(number), bytes(data[offset : offset + size]))
+        yield TimestampedEntry(int(stamp), str(origin), int(number), bytes(data[offset : offset + size]))
         offset += size
     if offset != len(data):
         raise Corrupt(f"received {len(data)} bytes of entries, but their headers add up to {offset}")
 
 
-def pack_entry(entry: Stamped) -> bytes:
+def pack_entry(entry: TimestampedEntry) -> bytes:
     """Serialize an entry as a record for the write-ahead log."""
     packed: bytes = msgpack.packb(list(entry), use_bin_type=True)
     return packed
 
 
-def unpack_entry(packed: bytes) -> Stamped:
+def unpack_entry(packed: bytes) -> TimestampedEntry:
     """Deserialize an entry from a record of the write-ahead log. Raises ``Corrupt`` if it cannot be decoded."""
     try:
         stamp, origin, number, payload = msgpack.unpackb(packed)
-        return Stamped(int(stamp), str(origin), int(number), bytes(payload))
+        return TimestampedEntry(int(stamp), str(origin), int(number), bytes(payload))
     except (ValueError, TypeError, msgpack.UnpackException) as error:
         raise Corrupt(f"an entry of a quorum's log cannot be read: {error}") from error

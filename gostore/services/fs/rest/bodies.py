@@ -12,7 +12,7 @@ from aiohttp.http_exceptions import HttpProcessingError
 
 from gostore.core.errors import BadRequest, TooLarge
 from gostore.services.fs.connections import BoundedServer
-from gostore.services.fs.rest.problems import Refusal
+from gostore.services.fs.rest.problems import HttpStatusError
 
 PIECE_BYTES: Final = 64 * 1024
 """Number of bytes of a request body that are read from the connection at a time."""
@@ -33,7 +33,7 @@ class Body:
         self._size_max = size_max
         length = request.content_length
         if length is None and "chunked" not in request.headers.get("Transfer-Encoding", "").lower():
-            raise Refusal(HTTPStatus.LENGTH_REQUIRED, "send Content-Length, or the body in chunks")
+            raise HttpStatusError(HTTPStatus.LENGTH_REQUIRED, "send Content-Length, or the body in chunks")
         self.is_form = request.content_type == "multipart/form-data"
         if length is not None and length > size_max + FORM_OVERHEAD_BYTES * self.is_form:
             raise TooLarge(f"the body has {length} bytes; rest.body_size_bytes_max allows {size_max}")

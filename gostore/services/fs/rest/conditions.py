@@ -14,7 +14,7 @@ from gostore.core.errors import PreconditionFailed
 from gostore.core.stamps import stamp_wall_ms
 from gostore.services.fs.attributes import ALWAYS, ANY, Condition
 from gostore.services.fs.header import Header, check
-from gostore.services.fs.rest.problems import Refusal
+from gostore.services.fs.rest.problems import HttpStatusError
 
 RANGES_MAX: Final = 64
 """Maximum number of byte ranges in one HTTP request. A request with more gets the whole file."""
@@ -22,13 +22,13 @@ _TAG = re.compile(r'(W/)?"([^"]*)"|([^\s,"]+)')
 _RANGE = re.compile(r"(\d{0,19})\s*-\s*(\d{0,19})")
 
 
-class Fields(Protocol):
+class HeaderFields(Protocol):
     """The interface of HTTP header fields in which one name may occur several times."""
 
     def getall(self, key: str, default: list[str]) -> list[str]: ...
 
 
-def tags(fields: Fields, name: str, *, weak: bool) -> tuple[str, ...] | None:
+def tags(fields: HeaderFields, name: str, *, weak: bool) -> tuple[str, ...] | None:
     """Return the ETags listed in the header field ``name``, or None if it is absent.
 
     Weak ETags are included only if ``weak`` is set.
@@ -51,7 +51,7 @@ def seconds(text: str | None) -> int | None:
     return int((date if date.tzinfo is not None else date.replace(tzinfo=UTC)).timestamp())
 
 
-def write_condition(fields: Fields, plain: Mapping[str, str]) -> Condition:
+def write_condition(fields: HeaderFields, plain: Mapping[str, str]) -> Condition:
     """Build the precondition of a write from ``If-Match``, ``If-None-Match`` and ``If-Unmodified-Since``."""
     match, none_match = tags(fields, "If-Match", weak=False), tags(fields, "If-None-Match", weak=True)
     date_s = seconds(plain.get("If-Unmodified-Since")) if match is None else None
@@ -60,7 +60,7 @@ def write_condition(fields: Fields, plain: Mapping[str, str]) -> Condition:
     return Condition(match, none_match, date_s * 1000 + 999 if date_s is not None else None)
 
 
-def read_condition(fields: Fields, plain: Mapping[str, str], header: Header) -> bool:
+def read_condition(fields: HeaderFields, plain: Mapping[str, str], header: Header) -> bool:
     """Evaluate a read's conditional headers, and return False if the client's copy is current (status 304).
 
     Raises ``PreconditionFailed`` if ``If-Match`` or ``If-Unmodified-Since`` fails.
@@ -78,7 +78,7 @@ def read_condition(fields: Fields, plain: Mapping[str, str], header: Header) -> 
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class ByteRange:
     """One byte range of a file in an HTTP range request: ``size`` bytes starting at ``offset``."""
 
     offset: int
@@ -88,15 +88,15 @@ class Part:
         return f"bytes {self.offset}-{self.offset + self.size - 1}/{total}"
 
 
-def ranges(plain: Mapping[str, str], header: Header) -> list[Part]:
+def ranges(plain: Mapping[str, str], header: Header) -> list[ByteRange]:
     """Return the byte ranges that the ``Range`` header requests, or an empty list for the whole file.
 
-    A malformed header is ignored. Raises :class:`Refusal` (status 416) if no range overlaps the file.
+    A malformed header is ignored. Raises :class:`HttpStatusError` (status 416) if no range overlaps the file.
     """
     unit, equals, listed = plain.get("Range", "").partition("=")
     if not equals or unit.strip().lower() != "bytes" or not _is_current(plain.get("If-Range"), header):
         return []
-    parts: list[Part] = []
+    parts: list[ByteRange] = []
     specs = [spec.strip() for spec in listed.split(",") if spec.strip()]
     if not specs or len(specs) > RANGES_MAX:
         return []
@@ -110,11 +110,11 @@ def ranges(plain: Mapping[str, str], header: Header) -> list[Part]:
         low = int(first) if first else max(header.size - int(last), 0)
         high = min(int(last) + 1, header.size) if first and last else header.size
         if low < high:
-            parts.append(Part(low, high - low))
+            parts.append(ByteRange(low, high - low))
         elif not first and int(last):
             return []  # a suffix range of an empty file is the whole file
     if not parts:
-        raise Refusal(
+        raise HttpStatusError(
             HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
             f"{header.path} has {header.size} bytes; {listed:.100} is outside the file",
             {"Content-Range": f"bytes */{header.size}"},

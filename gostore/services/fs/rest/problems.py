@@ -64,7 +64,7 @@ async def begin(request: web.BaseRequest, response: web.StreamResponse) -> None:
     await response.prepare(request)
 
 
-class Refusal(Exception):
+class HttpStatusError(Exception):
     """An HTTP-level error with an explicit ``status`` and no GoStore equivalent. ``fields`` are extra headers."""
 
     def __init__(self, status: HTTPStatus, message: str, fields: Mapping[str, str] | None = None) -> None:

@@ -20,7 +20,7 @@ from gostore.services.fs.connections import BoundedServer
 from gostore.services.fs.filesystem import READ_ATTEMPTS_MAX, FileSystem
 from gostore.services.fs.header import Header
 from gostore.services.fs.rest import query
-from gostore.services.fs.rest.conditions import Part, ranges, read_condition
+from gostore.services.fs.rest.conditions import ByteRange, ranges, read_condition
 from gostore.services.fs.rest.listing import list_directory
 from gostore.services.fs.rest.problems import BEGUN, begin
 from gostore.services.fs.types import ASCII, names_charset
@@ -34,7 +34,7 @@ _INERT = ("text/plain", "text/csv", "application/json", "application/pdf", "appl
 _INERT_KINDS = ("audio/", "video/", "font/", "image/")
 
 
-class Reading:
+class ReadHandler:
     """Handles the GET and HEAD requests of a :class:`RestServer`."""
 
     def __init__(self, env: Env, fs: FileSystem, server: BoundedServer) -> None:
@@ -90,7 +90,7 @@ class Reading:
             response.headers["Content-Type"] = f"multipart/byteranges; boundary={boundary}"
             response.content_length = sum(part.size for part in parts) + sum(map(len, heads)) + len(end)
             return await self._send(request, response, header, self._together(header, parts, heads, end))
-        part = parts[0] if parts else Part(0, header.size)
+        part = parts[0] if parts else ByteRange(0, header.size)
         response.content_length = part.size
         if parts:
             response.headers["Content-Range"] = part.content_range(header.size)
@@ -100,7 +100,7 @@ class Reading:
         return await self._send(request, response, header, self._fs.stream(header, part.offset, part.size))
 
     async def _together(
-        self, header: Header, parts: list[Part], heads: list[bytes], end: bytes
+        self, header: Header, parts: list[ByteRange], heads: list[bytes], end: bytes
     ) -> AsyncGenerator[bytes, None]:
         """Yield the ``multipart/byteranges`` body of a response with several ranges (RFC 9110, section 14.6)."""
         for part, head in zip(parts, heads, strict=True):
@@ -142,7 +142,7 @@ def _version(header: Header, version: int) -> Header:
     raise NotFound(f"{header.path} has no version {version}; kept are {kept}")
 
 
-def _part_head(boundary: str, part: Part, header: Header) -> bytes:
+def _part_head(boundary: str, part: ByteRange, header: Header) -> bytes:
     fields = f"Content-Type: {content_type(header)}\r\nContent-Range: {part.content_range(header.size)}"
     return f"\r\n--{boundary}\r\n{fields}\r\n\r\n".encode()
 

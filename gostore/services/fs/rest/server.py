@@ -43,9 +43,9 @@ from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.rest import watching
 from gostore.services.fs.rest.bodies import PIECE_BYTES
 from gostore.services.fs.rest.document import DOCUMENT
-from gostore.services.fs.rest.problems import BEGUN, SHARED, Refusal, problem
-from gostore.services.fs.rest.reading import Reading
-from gostore.services.fs.rest.writing import Writing
+from gostore.services.fs.rest.problems import BEGUN, SHARED, HttpStatusError, problem
+from gostore.services.fs.rest.reading import ReadHandler
+from gostore.services.fs.rest.writing import WriteHandler
 
 LINGER_S: Final = 1.0
 """Seconds for which the server keeps reading a rejected upload, so that the client receives the error response."""
@@ -93,8 +93,8 @@ class RestServer:
             auto_decompress=False, max_line_size=LINE_SIZE_BYTES_MAX, read_bufsize=PIECE_BYTES,
             handler_cancellation=True,  # a client that disconnects may have rewritten the file on another node
         )  # fmt: skip
-        self._reading = Reading(self._env, self._fs, server)
-        self._writing = Writing(self._fs, server, self._config.body_size_bytes_max)
+        self._reading = ReadHandler(self._env, self._fs, server)
+        self._writing = WriteHandler(self._fs, server, self._config.body_size_bytes_max)
         runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=STOP_TIMEOUT_S)
         await runner.setup()
         self._runner = runner
@@ -139,7 +139,7 @@ class RestServer:
         except GoStoreError as error:
             cause: Exception = error
             response = problem(error, request.method)
-        except Refusal as refused:
+        except HttpStatusError as refused:
             return problem(refused.error, request.method, refused.status, refused.fields)
         except (ClientError, ConnectionError):
             # The client has disconnected, so no response can be sent.
@@ -178,7 +178,7 @@ class RestServer:
             return await self._writing.write(request, path)
         if request.method == "DELETE":
             return await self._writing.delete(request, path)
-        raise Refusal(
+        raise HttpStatusError(
             HTTPStatus.METHOD_NOT_ALLOWED, f"{request.method} is not supported; use {_METHODS}", {"Allow": _METHODS}
         )
 
@@ -187,7 +187,8 @@ class RestServer:
     def _authorize(self, request: web.BaseRequest, reads: bool) -> None:
         """Check the request's API token, and raise ``Unauthorized`` if it is missing or wrong.
 
-        Also raises ``Refusal`` for a cross-origin write with a browser's stored password (cross-site request forgery).
+        Also raises ``HttpStatusError`` for a cross-origin write with a browser's stored password (cross-site request
+        forgery).
         """
         authorization = request.headers.get("Authorization", "").encode("utf-8", "surrogateescape")
         scheme, _, credentials = authorization.partition(b" ")
@@ -206,7 +207,9 @@ class RestServer:
         if not by_browser or reads or origin is None or origin in self._config.cors_origins:
             return
         if urlsplit(origin).netloc != request.headers.get("Host"):
-            raise Refusal(HTTPStatus.FORBIDDEN, f"a page of {origin:.100} may not change files here with your password")
+            raise HttpStatusError(
+                HTTPStatus.FORBIDDEN, f"a page of {origin:.100} may not change files here with your password"
+            )
 
     def _shared(self, request: web.BaseRequest) -> dict[str, str]:
         """Return the CORS headers that allow the origins in ``rest.cors_origins`` to read the response."""

@@ -34,7 +34,7 @@ _READ_ONLY: Final = (
 """Read-only header fields, which are ignored if a client sends them back in a metadata update."""
 
 
-class Writing:
+class WriteHandler:
     """Handles the POST, PUT and DELETE requests of a :class:`RestServer`. Bodies may have up to ``size_max`` bytes."""
 
     def __init__(self, fs: FileSystem, server: BoundedServer, size_max: int) -> None:

@@ -16,8 +16,8 @@ from gostore.config import NodeConfig
 from gostore.core.errors import ConfigError, GoStoreError, TooLarge, Unavailable
 from gostore.experiments.judge import converge
 from gostore.services.db.lessons import quorum
-from gostore.services.db.lessons.quorum import Quorum, tagged
-from gostore.services.db.lessons.stamped import Stamped
+from gostore.services.db.lessons.quorum import Quorum, tag_timestamp
+from gostore.services.db.lessons.stamped import TimestampedEntry
 from gostore.services.db.replication import Group
 from gostore.sim import SimCluster
 from tests.support.wal import MemoryWal
@@ -341,7 +341,7 @@ def test_a_late_command_is_put_in_its_place(stamps: list[int], rng: Any) -> None
     entries = []
     for origin in ("a", "b"):
         mine = sorted(stamp for stamp in stamps if rng.random() < 0.5)
-        entries += [Stamped(stamp, origin, number, b"%d" % stamp) for number, stamp in enumerate(mine, 1)]
+        entries += [TimestampedEntry(stamp, origin, number, b"%d" % stamp) for number, stamp in enumerate(mine, 1)]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(quorum, "CHECKPOINT_ENTRIES", 3)
         patch.setattr(quorum, "CHECKPOINTS_MAX", 2)
@@ -359,10 +359,10 @@ def test_a_late_command_is_put_in_its_place(stamps: list[int], rng: Any) -> None
 
 @given(st.integers(0, 1 << 60), st.sampled_from(NAMES))
 def test_stamps_of_two_nodes_differ(stamp: int, name: str) -> None:
-    mine = tagged(stamp, name)
+    mine = tag_timestamp(stamp, name)
     assert stamp <= mine < stamp + 256
-    assert tagged(mine, name) == mine
-    assert len({tagged(stamp, other) for other in NAMES}) == 3
+    assert tag_timestamp(mine, name) == mine
+    assert len({tag_timestamp(stamp, other) for other in NAMES}) == 3
 
 
 def test_the_numbers_of_another_life_are_not_used_again() -> None:

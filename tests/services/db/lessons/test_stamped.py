@@ -10,21 +10,28 @@ from hypothesis import strategies as st
 
 from gostore.core.errors import Corrupt
 from gostore.services.db.lessons import stamped
-from gostore.services.db.lessons.stamped import Stamped, StampedLog, from_wire, pack_entry, to_wire, unpack_entry
+from gostore.services.db.lessons.stamped import (
+    TimestampedEntry,
+    TimestampedLog,
+    from_wire,
+    pack_entry,
+    to_wire,
+    unpack_entry,
+)
 
 ORIGINS = ("a", "b", "c")
 
 
-def entries_of(stamps: dict[str, list[int]]) -> list[Stamped]:
+def entries_of(stamps: dict[str, list[int]]) -> list[TimestampedEntry]:
     """Of each origin in the order of its stamps, as its clock would have it."""
     return [
-        Stamped(stamp, origin, number, f"{origin}{number}".encode())
+        TimestampedEntry(stamp, origin, number, f"{origin}{number}".encode())
         for origin, values in stamps.items()
         for number, stamp in enumerate(sorted(values), 1)
     ]
 
 
-def give(log: StampedLog, other: StampedLog) -> None:
+def give(log: TimestampedLog, other: TimestampedLog) -> None:
     """``other`` takes what it lacks, message by message."""
     while found := log.lacking(other.vector):
         for entry in from_wire(*to_wire(found)):
@@ -40,13 +47,13 @@ def test_logs_that_exchange_become_equal(stamps: dict[str, list[int]], batch: in
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(stamped, "BATCH_ENTRIES_MAX", batch)
         everything = entries_of(stamps)
-        logs = [StampedLog() for _ in range(3)]
+        logs = [TimestampedLog() for _ in range(3)]
         for log in logs:
             for entry in rng.choices(everything, k=2 * len(everything)) if everything else []:
                 if log.is_next(entry):
                     place = log.add(entry)
                     assert log.entries[place] == entry
-        whole = StampedLog()
+        whole = TimestampedLog()
         for entry in everything:
             whole.add(entry)
         for log in logs:
@@ -65,24 +72,24 @@ def test_logs_that_exchange_become_equal(stamps: dict[str, list[int]], batch: in
 
 
 def test_an_entry_whose_predecessor_is_missing_is_not_taken() -> None:
-    log = StampedLog()
-    assert not log.is_next(Stamped(5, "a", 2, b""))
-    log.add(Stamped(4, "a", 1, b"x"))
-    assert log.is_next(Stamped(5, "a", 2, b""))
-    assert not log.is_next(Stamped(4, "a", 1, b"x")), "known"
+    log = TimestampedLog()
+    assert not log.is_next(TimestampedEntry(5, "a", 2, b""))
+    log.add(TimestampedEntry(4, "a", 1, b"x"))
+    assert log.is_next(TimestampedEntry(5, "a", 2, b""))
+    assert not log.is_next(TimestampedEntry(4, "a", 1, b"x")), "known"
     assert not log.covers({"a": 2})
 
 
 def test_a_large_entry_travels_alone() -> None:
-    log = StampedLog()
+    log = TimestampedLog()
     for number in (1, 2):
-        log.add(Stamped(number, "a", number, bytes(stamped.BATCH_SIZE_BYTES_MAX + 1)))
+        log.add(TimestampedEntry(number, "a", number, bytes(stamped.BATCH_SIZE_BYTES_MAX + 1)))
     assert [entry.number for entry in log.lacking({})] == [1]
     assert [entry.number for entry in log.lacking({"a": 1})] == [2]
 
 
 def test_what_is_damaged_is_refused() -> None:
-    entry = Stamped(1 << 60, "n1.3.1", 7, b"payload")
+    entry = TimestampedEntry(1 << 60, "n1.3.1", 7, b"payload")
     assert unpack_entry(pack_entry(entry)) == entry
     heads, data = to_wire([entry])
     for broken in (data[:-1], data + b"x"):
