@@ -21,7 +21,7 @@ HOMES: Final = {
     "graph_of": "gostore.viz.graph",
     "open_failure": "gostore.play.player",
     "plot": "gostore.viz.figures",
-    "repeat_run": "gostore.explore.repeated",
+    "repeat_run": "gostore.explore.replay.recording",
     "situations_of": "gostore.play.passed",
     "situations_of_search": "gostore.play.passed",
     "space_time": "gostore.viz.spacetime",

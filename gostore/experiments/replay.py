@@ -42,8 +42,8 @@ from gostore.viz.spacetime import SpaceTime, space_time
 
 if TYPE_CHECKING:
     from gostore.experiments.simulation import Run, SimulatedRun
-    from gostore.explore.repeated import RecordingReplay
-    from gostore.explore.replay import CounterexampleReplay
+    from gostore.explore.replay.counterexample import CounterexampleReplay
+    from gostore.explore.replay.recording import RecordingReplay
 
 PREFIX: Final = TokenKind.SIMULATION.value
 TOKEN_SIZE_BYTES_MAX: Final = 64 * 1024
@@ -365,7 +365,7 @@ def replay(
     if kind is TokenKind.COUNTEREXAMPLE:
         if protocol is None:
             raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
-        from gostore.explore.replay import replay as replay_steps
+        from gostore.explore.replay.counterexample import replay as replay_steps
 
         return replay_steps(cast(str, token), protocol, always=always, others=others)
     if protocol is not None:
@@ -390,7 +390,7 @@ def _is_recording(token: Any) -> bool:
 def _repeated(
     token: Recording | str | os.PathLike[str], protocol: Any, check: Any, always: Any, others: Mapping[str, Any] | None
 ) -> RecordingReplay:
-    from gostore.explore.repeated import replay_recording
+    from gostore.explore.replay.recording import replay_recording
     from gostore.play.requests import infer_check
 
     recording = as_recording(token)

@@ -7,15 +7,15 @@ from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
 from gostore.core.errors import BadRequest
-from gostore.explore.continued import JournalContinuation
-from gostore.explore.futures import NO_MORE
-from gostore.explore.path import Token
-from gostore.explore.replay import CounterexampleReplay, perform
-from gostore.explore.schedule import schedule_of
-from gostore.explore.search import Invariant
-from gostore.explore.setup import Setup
-from gostore.explore.turning import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
-from gostore.explore.world import Budget
+from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.recoverability import NO_MORE
+from gostore.explore.diagnosis.trace_events import JournalContinuation
+from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
+from gostore.explore.model.global_state import Budget
+from gostore.explore.replay.counterexample import CounterexampleReplay, perform
+from gostore.explore.replay.to_schedule import schedule_of
+from gostore.explore.search.base import Invariant
+from gostore.explore.search_config import Setup
 from gostore.lazy_views import load_view
 
 _UNKNOWN: Final = object()

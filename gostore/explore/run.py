@@ -15,22 +15,29 @@ from gostore.check.answer import check as judged_history
 from gostore.check.own import CustomModel, is_custom_model
 from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import ConfigError, PolicyError
-from gostore.explore.answers import KINDS
-from gostore.explore.before import history_after
-from gostore.explore.chance import is_random_independent
-from gostore.explore.continued import JournalContinuation
-from gostore.explore.exact import ExactlyOnceSearch
-from gostore.explore.growing import DuplicatingSearch
-from gostore.explore.growth import growing_attribute
-from gostore.explore.judges import Delivered, LinearizabilityMonitor
-from gostore.explore.nodes import CallbackLimitReached
-from gostore.explore.path import Token, budget_of, describe_steps, encode_steps, hash_of, shrink_counterexample
-from gostore.explore.plain import ReferenceSearch
-from gostore.explore.repeats import is_duplicate_independent
+from gostore.explore.counterexample_token import (
+    Token,
+    budget_of,
+    describe_steps,
+    encode_steps,
+    hash_of,
+    shrink_counterexample,
+)
+from gostore.explore.diagnosis.trace_events import JournalContinuation
+from gostore.explore.model.fixed_random import KINDS
+from gostore.explore.model.global_state import Budget, Rules
+from gostore.explore.model.monitors import Delivered, LinearizabilityMonitor
+from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.result import Exploration
-from gostore.explore.search import Failure, Invariant, Search, is_externally_visible
-from gostore.explore.setup import Setup, setup
-from gostore.explore.world import Budget, Rules
+from gostore.explore.search.base import Failure, Invariant, Search, is_externally_visible
+from gostore.explore.search.duplicate_independence import is_duplicate_independent
+from gostore.explore.search.duplicating import DuplicatingSearch
+from gostore.explore.search.exactly_once import ExactlyOnceSearch
+from gostore.explore.search.random_independence import is_random_independent
+from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.unbounded_state import growing_attribute
+from gostore.explore.search_config import Setup, setup
+from gostore.explore.start_state import history_after
 from gostore.system.garbage import fewer_collections
 from gostore.system.watched import StatusLine, is_interactive
 from gostore.usercode.bounds import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
@@ -196,7 +203,8 @@ class _SearchSession:
     def run(self) -> Exploration:
         """Run the searches for each kind of random sequence, and return the result.
 
-        If this raises :class:`~gostore.explore.apps.HiddenStateFound`, the caller tracks more state and calls it again.
+        If this raises :class:`~gostore.explore.model.user_objects.HiddenStateFound`, the caller tracks more state and
+        calls it again.
         """
         self.worlds, self.stopped, self.repeats = 0, "", True
         memory = data_bytes() or 0

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from gostore.check.answer import check as judge
 from gostore.core.errors import GoStoreError
-from gostore.explore.judges import Delivered
+from gostore.explore.model.monitors import Delivered
 from gostore.lab.checks import Wrong
 
 ORDERS: Final = 25

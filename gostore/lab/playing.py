@@ -12,9 +12,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import BadRequest, PolicyError
-from gostore.explore.path import Token
+from gostore.explore.counterexample_token import Token
 from gostore.explore.run import normalize_checks
-from gostore.explore.setup import Setup, setup
+from gostore.explore.search_config import Setup, setup
 from gostore.lab.checks import Draws, Wrong
 from gostore.lab.labs import Lab
 from gostore.play import play

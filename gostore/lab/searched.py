@@ -11,9 +11,9 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import PolicyError
-from gostore.explore.answers import FixedRandom
-from gostore.explore.apps import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
-from gostore.explore.lines import TracedEffect
+from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.source_lines import TracedEffect
+from gostore.explore.model.user_objects import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
 from gostore.lab.replies import StudentError, action_of
 from gostore.protocol.node import Action, Core
 from gostore.protocol.program import Program
@@ -85,7 +85,9 @@ class SearchHost:
 
 
 class RemoteCallbacks:
-    """The grader's side of model checking: :class:`~gostore.explore.apps.Callbacks` forwarded to the sandbox."""
+    """The grader's side of model checking: :class:`~gostore.explore.model.user_objects.Callbacks` forwarded to the
+    sandbox.
+    """
 
     def __init__(self, student: SandboxProcess, answers: str, shared: set[tuple[str, str]], clock: bool) -> None:
         self._student = student

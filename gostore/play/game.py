@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest
-from gostore.explore.apps import HiddenStateFound
-from gostore.explore.blame import minimal_failing_subset
-from gostore.explore.nodes import Event, Outcome
-from gostore.explore.path import Token, Walk, encode_steps, hash_of, shrink_counterexample, text_of
-from gostore.explore.search import Failure, Invariant, evaluate_invariant
-from gostore.explore.setup import Setup
-from gostore.explore.world import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.counterexample_token import Token, Walk, encode_steps, hash_of, shrink_counterexample, text_of
+from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.model.user_objects import HiddenStateFound
+from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.explore.search_config import Setup
 from gostore.protocol.texts import text_of as content_text
 from gostore.protocol.values import unpack
 
@@ -283,7 +283,9 @@ class Game:
         return encode_steps(rules, shrink_counterexample(rules, failure, self.always).steps)
 
     def token(self) -> Token:
-        """Return the current execution as a token that :func:`gostore.explore.replay.replay` can replay."""
+        """Return the current execution as a token that :func:`gostore.explore.replay.counterexample.replay` can
+        replay.
+        """
         config, rules = self.found, self.now.walk.rules
         if config.start is not None:
             raise BadRequest("this game begins in the middle of a recording, so its steps cannot be saved as a token")

@@ -6,9 +6,9 @@ import random
 from typing import Final
 
 from gostore.core.errors import BadRequest
-from gostore.explore.search import Invariant
-from gostore.explore.setup import Setup
-from gostore.explore.world import Budget, Step
+from gostore.explore.model.global_state import Budget, Step
+from gostore.explore.search.base import Invariant
+from gostore.explore.search_config import Setup
 from gostore.play.game import Game, GameTokenStep
 from gostore.play.picture import GameJournal
 from gostore.play.situations import UNSAVED, Facts

@@ -12,10 +12,10 @@ from typing import Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.explore.model.global_state import Budget
 from gostore.explore.run import normalize_checks
-from gostore.explore.search import Invariant
-from gostore.explore.setup import Setup, setup
-from gostore.explore.world import Budget
+from gostore.explore.search.base import Invariant
+from gostore.explore.search_config import Setup, setup
 from gostore.play.happen import count_situations, find_situation_steps, random_game
 from gostore.play.player import Player, make_player
 from gostore.play.recorded import asks_of_run

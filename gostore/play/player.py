@@ -14,12 +14,12 @@ import traitlets
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.events import Event
 from gostore.explore import explore
-from gostore.explore.path import Token
-from gostore.explore.repeated import RecordingReplay, replay_recording
-from gostore.explore.schedule import schedule_of
-from gostore.explore.search import Invariant
-from gostore.explore.setup import Setup, setup
-from gostore.explore.world import Budget
+from gostore.explore.counterexample_token import Token
+from gostore.explore.model.global_state import Budget
+from gostore.explore.replay.recording import RecordingReplay, replay_recording
+from gostore.explore.replay.to_schedule import schedule_of
+from gostore.explore.search.base import Invariant
+from gostore.explore.search_config import Setup, setup
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
 from gostore.play.picture import GameJournal
 from gostore.play.recorded import asks_of_recording, asks_of_run, steps_of_run, take_recorded

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from gostore.check import Outcome
 from gostore.core.errors import GoStoreError
-from gostore.explore.judges import Delivered
+from gostore.explore.model.monitors import Delivered
 from gostore.lab import Wrong, asked, check, last_message, request_events, simplest
 from gostore.lab.adversary import Adversary, Allowed
 from gostore.protocol.values import pack

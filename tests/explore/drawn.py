@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from hypothesis import strategies as st
 
-from gostore.explore.world import Budget
+from gostore.explore.model.global_state import Budget
 from gostore.protocol import prepare
 
 TABLES = st.lists(st.integers(0, 400), min_size=4, max_size=9)

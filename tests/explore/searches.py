@@ -15,7 +15,7 @@ import gostore as gs
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.slots import PolicySource
-from gostore.explore.judges import Delivered
+from gostore.explore.model.monitors import Delivered
 
 WORLDS_MAX = 100_000
 Options = dict[str, Any]

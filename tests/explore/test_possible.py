@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
-from gostore.explore.growing import DuplicatingSearch
-from gostore.explore.plain import ReferenceSearch
-from gostore.explore.setup import setup
-from gostore.explore.world import Budget
+from gostore.explore.model.global_state import Budget
+from gostore.explore.search.duplicating import DuplicatingSearch
+from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search_config import setup
 from gostore.protocol.driver import Driver, attributes_of
 from tests.explore.drawn import BUDGETS, TABLES, drawn
 from tests.explore.worlds import reached

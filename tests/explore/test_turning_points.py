@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from gostore.explore.course import FailureTrace
-from gostore.explore.deeds import is_power_cut
-from gostore.explore.turning import NETWORKS_OF
-from gostore.explore.world import Budget
+from gostore.explore.diagnosis.failure_trace import FailureTrace
+from gostore.explore.diagnosis.step_text import is_power_cut
+from gostore.explore.diagnosis.turning_point import NETWORKS_OF
+from gostore.explore.model.global_state import Budget
 from gostore.lab.labs import find_lab
 from gostore.lab.proof import mistakes_of
 from gostore.lab.submissions import extract_class_source

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from gostore.explore.exact import ExactlyOnceSearch
-from gostore.explore.plain import ReferenceSearch
-from gostore.explore.search import NODE_BITS
+from gostore.explore.search.base import NODE_BITS
+from gostore.explore.search.exactly_once import ExactlyOnceSearch
+from gostore.explore.search.reference import ReferenceSearch
 
 
 def reached(search):

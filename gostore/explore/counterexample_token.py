@@ -1,0 +1,243 @@
+"""Encodes a counterexample as a replay token, and steps through, shortens and describes counterexamples.
+
+Message and state numbers are valid only within one search. A token therefore identifies a message as the j-th that its
+sender sent, and a timer as the i-th of its node's pending timers. It contains names, numbers and hashes of the classes,
+but never code.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import hashlib
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, fields
+from typing import Any, Final, Self
+
+import msgpack
+
+from gostore.core import replay_token
+from gostore.core.errors import BadRequest
+from gostore.core.replay_token import TokenKind
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.monitors import PlannedRequest
+from gostore.explore.model.transitions import Event
+from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.protocol.program import Runnable
+from gostore.protocol.texts import text_of as content_text
+from gostore.protocol.values import embed_packed, pack, unpack, unpack_embedded
+
+PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
+TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
+_START: Final = Event("start")
+
+TokenStep = tuple[str, int, Any, int]
+"""A step in the search-independent form that a replay token stores: (kind, node, what, cut)."""
+
+
+@dataclass(frozen=True, slots=True)
+class Token:
+    """The contents of a replay token: a counterexample and the configuration needed to reproduce it.
+
+    ``steps`` holds (kind, node, what, cut) tuples from :meth:`Walk.told`. ``what`` describes the violation.
+    """
+
+    nodes: int
+    channels: str
+    network: str
+    answers: str
+    asks: tuple[tuple[PlannedRequest, ...], ...]
+    check: str | None
+    steps: tuple[TokenStep, ...]
+    what: str
+    kind: str
+    classes: dict[str, str]
+    """Maps a node name to the hash of its class. The key ``""`` stands for all nodes that are not listed."""
+
+    def __str__(self) -> str:
+        asks = [
+            [[ask.client, ask.node, ask.kind, embed_packed(pack(ask.args))] for ask in client] for client in self.asks
+        ]
+        wire = [getattr(self, item.name) if item.name != "asks" else asks for item in fields(self)]
+        return replay_token.text_of(msgpack.packb(wire), PREFIX)
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Decode a replay token. Raises :class:`BadRequest` if the text is too long, damaged or not such a token."""
+        text = text.strip()
+        if len(text) > TOKEN_SIZE_BYTES_MAX:
+            raise BadRequest(f"a token has at most {TOKEN_SIZE_BYTES_MAX:,} characters; this one has {len(text):,}")
+        try:
+            data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
+            wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
+            nodes, channels, network, answers, asks, check, steps, what, kind, classes = wire
+            requests = tuple(
+                tuple(PlannedRequest(a, b, c, tuple(unpack_embedded(args))) for a, b, c, args in client)
+                for client in asks
+            )
+            parsed_steps = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
+            return cls(int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes))
+        except (ValueError, TypeError, msgpack.UnpackException) as error:
+            raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
+
+
+def hash_of(program: Runnable) -> str:
+    """Return a short hash of the source code of a class, including the definitions that it uses."""
+    return hashlib.sha256(program.source.source.encode()).hexdigest()[:16]
+
+
+class Walk:
+    """Executes steps one at a time from the initial state, and translates them to and from their form in a token."""
+
+    def __init__(self, rules: Rules) -> None:
+        self.rules = rules
+        self.world: GlobalState
+        with contextlib.suppress(ViolationFound):  # the initial state already fails, so there is no state and no step
+            self.world = rules.first()
+        self.sent: list[list[int]] = rules.sent_before(getattr(self, "world", None))
+        """The numbers of the messages that each node has sent so far, in order."""
+        self._arrived: set[tuple[int, int]] = set()
+
+    def copy(self) -> Walk:
+        """Return an independent copy of this walk, from which a different step can be taken."""
+        clone = copy.copy(self)
+        clone.sent = [list(sent) for sent in self.sent]
+        clone._arrived = set(self._arrived)
+        return clone
+
+    def told(self, step: Step) -> TokenStep:
+        """Convert a step that is enabled in the current state to the form that a token stores."""
+        what = step.what
+        if step.kind in ("message", "double"):
+            sender = self.rules.nodes.messages[what].sender
+            indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
+            undelivered = [index for index in indexes if (sender, index) not in self._arrived]
+            what = [sender, (undelivered or indexes)[0]]
+        elif step.kind == "timer":
+            timers = self.rules.nodes.states[self.world.nodes[step.node]].timers
+            what = next(index for index, (name, _) in enumerate(timers) if name == what)
+        return step.kind, step.node, what, step.cut
+
+    def step_of(self, told: TokenStep) -> Step:
+        """Convert a token's step to a :class:`Step` in the current state, and mark its message as delivered.
+
+        Raises :class:`BadRequest` if the message or timer does not exist.
+        """
+        kind, node, what, cut = told
+        try:
+            if kind in ("message", "double"):
+                sender, index = what
+                self._arrived.add((sender, index))
+                what = self.sent[sender][index]
+            elif kind == "timer":
+                what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
+            return Step(kind, node, what, cut)
+        except (IndexError, TypeError, ValueError):
+            raise BadRequest(
+                "these steps do not fit the class: it is not the one that the token was made for"
+            ) from None
+
+    def take(self, step: Step) -> None:
+        """Execute ``step``. Raises :class:`~gostore.explore.model.global_state.ViolationFound` if it causes a
+        violation.
+        """
+        outcome = self.rules.outcome(self.world, step)
+        shown = outcome.cuts[step.cut - 1] if step.cut else outcome
+        self.sent[step.node] += shown.sent
+        if step.cut:
+            self.sent[step.node] += self.rules.nodes.after(shown.state, _START).sent
+        self.world = self.rules.after(self.world, step)
+
+    def along(self, steps: Iterable[Step]) -> Iterator[Step]:
+        """Yield each of ``steps`` and then execute it, stopping after a step that causes a violation."""
+        for step in steps:
+            yield step
+            try:
+                self.take(step)
+            except ViolationFound:
+                return
+
+
+def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
+    """Convert a sequence of steps to the form that a token stores. The last step may cause a violation."""
+    walk = Walk(rules)
+    encoded = []
+    for step in walk.along(steps):
+        encoded.append(walk.told(step))
+        walk.step_of(encoded[-1])
+    return tuple(encoded)
+
+
+def follow(rules: Rules, steps: Iterable[TokenStep]) -> None:
+    """Execute the steps of a token, stopping at the first violation."""
+    walk = Walk(rules)
+    for _ in walk.along(map(walk.step_of, steps)):
+        pass
+
+
+def budget_of(steps: Iterable[TokenStep]) -> Budget:
+    """Return the budget of timers, crashes and duplicates that is sufficient for these steps."""
+    steps = list(steps)
+    kinds = [step[0] for step in steps]
+    crashes = sum(kind in ("crash", "restart") for kind in kinds) + sum(bool(step[3]) for step in steps)
+    return Budget(kinds.count("timer"), crashes, kinds.count("double"))
+
+
+def shrink_counterexample(rules: Rules, failure: Failure, always: Invariant | None) -> Failure:
+    """Shrink a counterexample by removing, one at a time, the steps that the violation does not need."""
+    steps, index = list(failure.steps), 0
+    while index < len(steps):
+        fewer = _still_wrong(rules, [*steps[:index], *steps[index + 1 :]], failure, always)
+        if fewer is None:
+            index += 1
+        else:
+            steps, index = fewer, 0
+    return Failure(failure.what, failure.kind, steps)
+
+
+def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Invariant | None) -> list[Step] | None:
+    """Return ``steps`` up to the first violation, or None unless they are enabled and fail in the same way."""
+    world = rules.first()
+    for index, step in enumerate(steps):
+        if step not in set(rules.steps(world)):
+            return None
+        try:
+            world = rules.after(world, step)
+        except ViolationFound as error:
+            return steps[: index + 1] if error.kind == failure.kind else None
+        if failure.kind == "always" and always is not None and evaluate_invariant(always, rules.apps(world.nodes)):
+            return steps[: index + 1]
+    return steps if failure.kind == "waits" and rules.is_stuck(world) else None
+
+
+def describe_steps(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
+    """Yield a one-line description of each step, executing the steps from the initial state."""
+    walk = Walk(rules)
+    for step in walk.along(steps):
+        yield text_of(rules, walk.world, step)
+
+
+def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
+    """Return a one-line description of ``step``, which is taken in the global state ``world``."""
+    names = rules.nodes.names
+    name = names[step.node]
+    match step.kind:
+        case "message" | "double" | "lose":
+            message = rules.nodes.messages[step.what]
+            verb = "never receives" if step.kind == "lose" else "receives"
+            text = f'{name} {verb} "{content_text(unpack(message.data))}" from {names[message.sender]}'
+        case "timer":
+            text = f"{name}: the timer {step.what!r} expires"
+        case "request":
+            client = rules.clients.asks[step.what]
+            ask = client[rules.clients.fronts[world.clients].at[step.what] // 2]
+            text = (
+                f"{ask.client} asks {name} to {ask.kind}" if ask.client != name else f"a client asks {name}: {ask.kind}"
+            )
+            text += f"({', '.join(map(repr, ask.args))})" if ask.args else ""
+        case "crash":
+            text = f"{name} loses its power"
+        case _:
+            running = rules.nodes.states[world.nodes[step.node]].app >= 0
+            text = f"{name} loses its power and starts again" if running else f"{name} starts again"
+    return text + (", but loses its power before this is saved, and starts again" if step.cut else "")

@@ -1,0 +1,72 @@
+"""A counterexample expanded into its global states, with the causal order between its steps."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from gostore.explore.counterexample_token import TokenStep, Walk
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+
+
+@dataclass(slots=True)
+class FailureTrace:
+    """The steps of a counterexample, the global state before each step, and their causal dependencies.
+
+    ``worlds`` also ends with the final state, unless the last step raised :class:`ViolationFound`.
+    """
+
+    rules: Rules
+    told: Sequence[TokenStep]
+    worlds: list[GlobalState] = field(default_factory=list)
+    steps: list[Step] = field(default_factory=list)
+    pasts: list[frozenset[int]] = field(default_factory=list)
+    """The causal past of each step: the indexes of the steps that happened before it, and its own index."""
+    sources: dict[int, tuple[int, int]] = field(default_factory=dict)
+    """Maps a step that delivers a message to (the step that sent it, its position among that step's messages)."""
+
+    @classmethod
+    def of(cls, rules: Rules, told: Sequence[TokenStep]) -> FailureTrace:
+        walk, course = Walk(rules), cls(rules, told)
+        senders: list[list[tuple[int, int]]] = [[(-1, 0)] * len(sent) for sent in walk.sent]
+        latest: dict[int, int] = {}
+        for index, token_step in enumerate(told):
+            step = resolve_token_step(walk, token_step)
+            causes = [latest[step.node]] if step.node in latest else []
+            if step.kind in ("message", "double"):
+                sender, number = token_step[2]
+                course.sources[index] = source = senders[sender][number]
+                causes += source[:1] if source[0] >= 0 else ()
+            latest[step.node] = index
+            course.worlds.append(walk.world)
+            course.steps.append(step)
+            course.pasts.append(frozenset({index}).union(*(course.pasts[cause] for cause in causes)))
+            try:
+                walk.take(step)
+            except ViolationFound:
+                return course
+            for known, sent in zip(senders, walk.sent, strict=True):
+                known += [(index, number) for number in range(len(sent) - len(known))]
+        course.worlds.append(walk.world)
+        return course
+
+    def only(self, places: frozenset[int]) -> Walk | None:
+        """Execute only the steps with the indexes ``places``. Return the walk, or None if they cause a violation."""
+        walk = Walk(self.rules)
+        for index in sorted(places):
+            try:
+                walk.take(resolve_token_step(walk, self.told[index]))
+            except ViolationFound:
+                return None
+        return walk
+
+
+def resolve_token_step(walk: Walk, told: TokenStep) -> Step:
+    """Convert a token's step to a :class:`Step` in the walk's current state.
+
+    A message that is no longer in flight is delivered as a duplicate, which consumes nothing.
+    """
+    step = walk.step_of(told)
+    if step.kind not in ("message", "double") or walk.rules.network == "fifo":
+        return step
+    return step._replace(kind="message" if walk.world.under_way >> step.what & 1 else "double")

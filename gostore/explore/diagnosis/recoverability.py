@@ -1,0 +1,174 @@
+"""Decides whether a violation can still be avoided from a given global state.
+
+**What "can still be avoided" means.** A network that stops delivering messages preserves every safety property, and a
+well-timed crash rescues most of them. Neither is to the protocol's credit. So only *fault-free* continuations count, in
+which:
+
+* every message, whether already in flight or sent later, arrives exactly once, in any order;
+* a node that is down restarts;
+* nothing else happens: no request, timer expiry, loss, duplicate or further crash;
+* by the end, every request that the nodes could answer must have its reply.
+
+A state is *lost* if every fault-free continuation violates the property. Each state is visited once; if there are too
+many, random continuations are sampled instead.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from dataclasses import dataclass, field
+from typing import Final
+
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.search.base import Invariant, evaluate_invariant
+
+NO_MORE: Final = Budget()
+"""The empty budget of a fault-free continuation: no timers, crashes or duplicates."""
+
+GLANCES: Final = 20
+"""The number of random continuations tried before the exhaustive search.
+
+Most states are not lost, and one of these continuations usually proves it.
+"""
+
+DRAWN: Final = 400
+"""The number of random continuations sampled when there are too many to try them all."""
+
+LOOK_EACH: Final = 64
+"""The number of states visited between two checks of the time limit."""
+
+STEPS_MAX: Final = 2_000
+"""The maximum length of one random continuation. Nodes that keep answering each other would never finish."""
+
+
+@dataclass(slots=True)
+class RecoverabilitySearch:
+    """Searches the fault-free continuations of global states, to decide whether a violation is unavoidable.
+
+    If ``answers`` is true, a request that never gets a reply counts as a violation. The limits ``worlds_max`` and
+    ``end_s`` apply to all queries together.
+    """
+
+    rules: Rules
+    always: Invariant | None
+    answers: bool
+    worlds_max: int
+    end_s: float
+    worlds: int = 0
+    """The number of states visited so far."""
+    _lost: set[GlobalState] = field(default_factory=set)
+    _judged: dict[tuple[int, ...], bool] = field(default_factory=dict)
+    _rng: random.Random = field(default_factory=lambda: random.Random(1))
+
+    def is_lost(self, world: GlobalState) -> bool | None:
+        """Return whether every fault-free continuation violates the property, or None if a limit is reached first."""
+        world = world._replace(left=NO_MORE)
+        if world in self._lost or self.is_broken(world):
+            return True
+        if any(not self.breaks(world) for _ in range(GLANCES)):
+            return False
+        waiting, seen = [world], {world}
+        while waiting:
+            if self.is_over():
+                return None
+            now = waiting.pop()
+            self.worlds += 1
+            steps = self.steps(now)
+            if not steps and not self._is_stuck(now):
+                return False
+            for step in steps:
+                after = self.after(now, step)
+                if after is not None and after not in seen and after not in self._lost:
+                    seen.add(after)
+                    waiting.append(after)
+        self._lost |= seen
+        return True
+
+    def seems_lost(self, world: GlobalState) -> bool:
+        """Return whether all of :data:`DRAWN` random continuations violate the property."""
+        return all(self.breaks(world) for _ in range(DRAWN))
+
+    def is_fatal(self, world: GlobalState, step: Step) -> bool:
+        """Return whether ``step`` makes a violation unavoidable, however long it is delayed while other nodes run."""
+        world = world._replace(left=NO_MORE)
+        waiting, seen = [world], {world}
+        while waiting:
+            if self.is_over():
+                return all(self._breaks_late(world, step) for _ in range(DRAWN))
+            now = waiting.pop()
+            self.worlds += 1
+            after = self.after(now, step)
+            if after is not None and not (self.is_lost(after) or (self.is_over() and self.seems_lost(after))):
+                return False
+            for other in self._others(now, step.node):
+                following = self.after(now, other)
+                if following is not None and following not in seen:
+                    seen.add(following)
+                    waiting.append(following)
+        return True
+
+    def _breaks_late(self, world: GlobalState, step: Step) -> bool:
+        """Return whether one random execution, in which other nodes run before ``step``, violates the property."""
+        while (other := self._rng.choice([None, *self._others(world, step.node)])) is not None:
+            following = self.after(world, other)
+            if following is None:
+                return True
+            world = following
+        after = self.after(world, step)
+        return after is None or self.breaks(after)
+
+    def _others(self, world: GlobalState, node: int) -> list[Step]:
+        """Return the enabled steps of all nodes except ``node``. Client requests count only if there are no others."""
+        others = [step for step in self.steps(world) if step.node != node]
+        if others:
+            return others
+        return [step for step in self.rules.steps(world) if step.kind == "request" and step.node != node]
+
+    def is_over(self) -> bool:
+        """Return whether the limit on states or time has been reached."""
+        if self.worlds % LOOK_EACH == 0 and time.monotonic() > self.end_s:
+            self.worlds = self.worlds_max
+        return self.worlds >= self.worlds_max
+
+    def breaks(self, world: GlobalState) -> bool:
+        """Run one random fault-free continuation, and return whether it violates the property."""
+        world = world._replace(left=NO_MORE)
+        for _ in range(STEPS_MAX):
+            steps = self.steps(world)
+            if not steps:
+                return self._is_stuck(world)
+            after = self.after(world, self._rng.choice(steps))
+            if after is None:
+                return True
+            world = after
+        return False
+
+    def steps(self, world: GlobalState) -> list[Step]:
+        """Return the steps that a fault-free continuation can take from ``world``."""
+        return [step for step in self.rules.steps(world) if step.kind != "request"]
+
+    def after(self, world: GlobalState, step: Step) -> GlobalState | None:
+        """Return the global state that follows ``step``, or None if the step violates the property."""
+        try:
+            after = self.rules.after(world, step)
+        except ViolationFound:
+            return None
+        return None if self.is_broken(after) else after
+
+    def is_broken(self, world: GlobalState) -> bool:
+        """Return whether the nodes' objects in ``world`` violate the invariant."""
+        if self.always is None:
+            return False
+        if world.nodes not in self._judged:
+            self._judged[world.nodes] = bool(evaluate_invariant(self.always, self.rules.apps(world.nodes)))
+        return self._judged[world.nodes]
+
+    def _is_stuck(self, world: GlobalState) -> bool:
+        """Return whether a final state has a request that should have been answered, with no timer left to do so."""
+        states = [self.rules.nodes.states[number] for number in world.nodes]
+        return (
+            self.answers
+            and not any(state.timers for state in states)
+            and bool(self.rules.clients.at_end(world.clients))
+        )

@@ -1,0 +1,125 @@
+"""Describes in words what a node does in one step, and finds the responsible line of its class."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from gostore.explore.counterexample_token import text_of
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.transitions import Outcome
+from gostore.protocol.texts import text_of as content_of
+from gostore.protocol.values import short, unpack
+from gostore.usercode.failures import failure_facts
+
+FORGOTTEN_MAX: Final = 3
+"""The maximum number of attributes listed when the description of a crash says which state was lost."""
+
+SAID_CHARACTERS: Final = 40
+"""The maximum number of characters of a message that the description of a step quotes."""
+
+
+def is_power_cut(step: Step) -> bool:
+    """Return whether ``step`` involves a power failure: a crash, a restart, or a crash during a save."""
+    return step.kind in ("crash", "restart") or bool(step.cut)
+
+
+def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
+    """Describe a step together with the node's reaction.
+
+    Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 loses its power, and forgets voted = n1``.
+    """
+    name = rules.nodes.names[step.node]
+    if is_power_cut(step):
+        forgotten = _forgotten(rules, world, step)
+        return (
+            f"{name} loses its power{' before a value is saved' if step.cut else ''}"
+            f"{f', and forgets {forgotten}' if forgotten else ''}"
+        )
+    done = _reaction(rules, step, rules.outcome(world, step))
+    text = text_of(rules, world, step)
+    if step.kind in ("message", "double"):
+        message = rules.nodes.messages[step.what]
+        text = f'{name} receives "{_quoted(message.data)}" from {rules.nodes.names[message.sender]}'
+    else:
+        done = f"{name} {done}" if done else ""
+    return f"{text}, and {done}" if done else text
+
+
+def describe_earlier_crash(rules: Rules, world: GlobalState, step: Step) -> str:
+    """Describe an earlier crash that led to a later step: ``n2 had lost its power, and forgotten copies = {...}``."""
+    name, forgotten = rules.nodes.names[step.node], _forgotten(rules, world, step)
+    return f"{name} had lost its power{f', and forgotten {forgotten}' if forgotten else ''}"
+
+
+def describe_stale_overwrite(rules: Rules, step: Step, newer: tuple[int, ...]) -> str:
+    """Describe a step in which a stale message overwrote newer state.
+
+    ``newer`` holds the messages with which the node would have replied before the step. Example: ``n1 received "put
+    old" from n2; until then, n1 would have answered "got new"``.
+    """
+    names, message = rules.nodes.names, rules.nodes.messages[step.what]
+    return (
+        f'{names[step.node]} received "{_quoted(message.data)}" from {names[message.sender]}; '
+        f'until then, {names[step.node]} would have answered "{_quoted(rules.nodes.messages[newer[0]].data)}"'
+    )
+
+
+def _quoted(data: bytes) -> str:
+    text = content_of(unpack(data))
+    return text if len(text) <= SAID_CHARACTERS else f"{text[: SAID_CHARACTERS - 1]}…"
+
+
+def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
+    names, messages = rules.nodes.names, rules.nodes.messages
+    asker = messages[step.what].sender if step.kind in ("message", "double") else None
+    sent: dict[str, dict[int, None]] = {}
+    for number in outcome.sent:
+        sent.setdefault(_quoted(messages[number].data), {})[messages[number].to] = None
+    parts = [
+        f'answers "{text}"' if list(to) == [asker] else f'sends "{text}" to {", ".join(names[one] for one in to)}'
+        for text, to in sent.items()
+    ]
+    parts += [f"delivers {short(unpack(data), SAID_CHARACTERS)}" for data in outcome.told.delivered]
+    parts += ["answers its client" for _ in outcome.told.replies[:1]]
+    return " and ".join([", ".join(parts[:-1]), parts[-1]] if len(parts) > 1 else parts)
+
+
+def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
+    """Return the attributes that the crash in ``step`` changes, with their previous values, as one string."""
+    name = rules.nodes.names[step.node]
+    before = rules.attributes(world).get(name, {})
+    try:
+        after = rules.attributes(rules.after(world, step)).get(name, {})
+    except ViolationFound:
+        return ""
+    lost = [f"{key} = {value}" for key, value in before.items() if key in after and after[key] != value]
+    return ", ".join(lost[:FORGOTTEN_MAX])
+
+
+def line_of(
+    rules: Rules, world: GlobalState, step: Step, needed: int | None, *, saves: bool = False
+) -> tuple[int, str]:
+    """Return the number (in the user's own file) and text of the source line that is responsible for ``step``.
+
+    The number is 0 for a plain crash, or if the class runs in another process. ``needed`` selects which of the step's
+    messages leads to the violation; if it is None, the line of the reply or delivery is used. With ``saves``, a line
+    that saves a value is preferred.
+    """
+    source = rules.nodes.source_of(step.node)
+    outcome = rules.outcome(world, step)
+    if outcome.failed is not None:
+        facts = outcome.failed.facts or failure_facts(source, outcome.failed.callback, outcome.failed.error)
+        return facts["line"], facts["text"]
+    if step.kind in ("crash", "restart"):
+        return 0, ""
+    acts = rules.nodes.acts(world.nodes[step.node], rules.event(world, step))
+    if step.cut:
+        acts = [act for act in acts if act.kind == "save"][step.cut - 1 : step.cut]
+    elif saves and (saved := [act for act in acts if act.kind == "save"]):
+        acts = saved
+    elif needed is not None:
+        acts = [act for act in acts if act.kind == "send"][needed : needed + 1]
+    else:
+        acts = [act for act in acts if act.kind in ("reply", "deliver")][-1:] or acts[-1:]
+    line = acts[0].line if acts else 0
+    return (source.place_of(line)[1], source.source.split("\n")[line - 1].strip()) if line else (0, "")

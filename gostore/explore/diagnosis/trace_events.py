@@ -1,0 +1,164 @@
+"""Converts a counterexample that starts from a running simulation into events that extend that simulation's journal.
+
+The diagram can then show one continuous run: the original events, the steps of the search, and the violation.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.events import Event
+from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.transitions import Event as NodeEvent
+from gostore.explore.model.transitions import Outcome
+from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.lazy_views import load_view
+from gostore.protocol.driver import fields_received, fields_sent
+from gostore.protocol.texts import content_of
+from gostore.protocol.values import short, unpack
+from gostore.trace.export import TESTBED
+
+if TYPE_CHECKING:
+    from gostore.sim.protocols import SimProtocolCluster
+
+STEP_S: Final = 0.001
+"""The artificial time between two steps in the journal. The search itself knows only their order."""
+
+_START: Final = NodeEvent("start")
+
+
+class JournalContinuation:
+    """A counterexample as journal events that continue the simulation from which the search started.
+
+    ``events`` holds the events of the steps. ``about`` holds the events that together show the violation.
+    """
+
+    def __init__(
+        self, start: SimProtocolCluster, rules: Rules, failure: Failure, always: Invariant | None, peek: str | None
+    ) -> None:
+        self.events: list[Event] = []
+        self.about: list[Event] = []
+        self._earlier = list(start.events)
+        self._rules = rules
+        self._now = self._begun_s = start.sim.now
+        self._seq: dict[str, int] = {}
+        self._stamp = 0
+        self._sent: dict[str, int] = {}
+        """Maps each node to the number of the last message that it sent."""
+        self._open: list[tuple[str, str, bytes, Event]] = []
+        """The messages in flight, as (sender, receiver, content, ``send`` event)."""
+        self._before = {
+            number: (operation, start.history.operations[operation].kind)
+            for number, operation in start.open_requests().items()
+        }
+        """Maps each request that the simulation left unanswered to its operation number and kind."""
+        self._read(start)
+        world = rules.first()
+        for step in failure.steps:
+            self._now += STEP_S
+            self._take(world, step)
+            try:
+                world = rules.after(world, step)
+            except ViolationFound:
+                self.about = self.events[-1:]
+                return
+        if failure.kind == "always" and always is not None:
+            self._judge(world, always, peek)
+
+    def event_of(self, step: int) -> Event | None:
+        """Return the first event of the step with the number ``step``, counted from 1, or None."""
+        begun_s = self._begun_s + (step - 0.5) * STEP_S
+        return next((event for event in self.events if event.time_s > begun_s), None)
+
+    def space_time(self, **options: Any) -> Any:
+        """Draw the original run, followed by the counterexample, as a space-time diagram."""
+        return load_view("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
+
+    def _read(self, start: SimProtocolCluster) -> None:
+        arrived = {event.cause for event in start.events if event.kind in ("recv", "drop")}
+        for event in start.events:
+            self._seq[event.node] = max(self._seq.get(event.node, 0), event.seq)
+            self._stamp = max(self._stamp, event.stamp)
+            if event.kind == "send":
+                self._sent[event.node] = event.data["message"]
+                if event.id not in arrived:
+                    self._open.append((event.node, event.data["to"], event.data["content"], event))
+
+    def _add(self, node: str, kind: str, cause: Any = None, **data: Any) -> Event:
+        seq = self._seq[node] = self._seq.get(node, 0) + 1
+        self._stamp += 1
+        event = Event(node, seq, kind, self._stamp, self._now, cause, data)
+        self.events.append(event)
+        return event
+
+    def _take(self, world: GlobalState, step: Step) -> None:
+        rules = self._rules
+        name = rules.nodes.names[step.node]
+        match step.kind:
+            case "message" | "double":
+                message = rules.nodes.messages[step.what]
+                sender, content = rules.nodes.names[message.sender], content_of(message.data)
+                in_flight = next((entry for entry in self._open if entry[:3] == (sender, name, content)), None)
+                if in_flight is not None and step.kind == "message":
+                    self._open.remove(in_flight)
+                number = in_flight[3].data["message"] if in_flight else 0
+                fields = fields_received(sender, number, message.label, len(message.data))
+                self._add(name, "recv", in_flight and in_flight[3].id, **fields)
+            case "request":
+                client, position = divmod(rules.clients.request(world.clients, step.what), REQUESTS_MAX)
+                ask = rules.clients.asks[client][position]
+                self._add(name, "request", operation=-1, name=ask.kind, args=[short(arg) for arg in ask.args])
+            case "crash" | "restart":
+                self._power_cut(name)
+                if step.kind == "crash":
+                    return
+        outcome = rules.outcome(world, step)
+        self._outcome(name, outcome.cuts[step.cut - 1] if step.cut else outcome)
+        if step.cut:
+            self._power_cut(name)
+            self._outcome(name, rules.nodes.after(outcome.cuts[step.cut - 1].state, _START))
+
+    def _asked(self, request: int) -> tuple[int, str]:
+        """Return a request's operation number in the simulation's history (-1 if the search sent it), and its kind."""
+        if request in self._before:
+            return self._before[request]
+        client, position = divmod(request, REQUESTS_MAX)
+        return -1, self._rules.clients.asks[client][position].kind
+
+    def _power_cut(self, name: str) -> None:
+        self._add(TESTBED, "fault", fault="power_cut", arguments={"node": name})
+
+    def _outcome(self, name: str, outcome: Outcome) -> None:
+        for text in outcome.notes:
+            self._add(name, "note", text=text)
+        for number in outcome.sent:
+            message = self._rules.nodes.messages[number]
+            to, content = self._rules.nodes.names[message.to], content_of(message.data)
+            self._sent[name] = self._sent.get(name, 0) + 1
+            fields = fields_sent(to, self._sent[name], message.label, len(message.data), content)
+            event = self._add(name, "send", **fields)
+            self._open.append((name, to, content, event))
+        for request, ok, data in outcome.told.replies:
+            operation, kind = self._asked(request)
+            self._add(name, "reply", operation=operation, name=kind, value=short(unpack(data)), ok=ok)
+        for data in outcome.told.delivered:
+            self._add(name, "deliver", value=unpack(data))
+        if outcome.failed is not None:
+            self._add(name, "node_failed", callback=outcome.failed.callback, error=str(outcome.failed.error), line=0,
+                      text="")  # fmt: skip
+
+    def _judge(self, world: GlobalState, always: Invariant, peek: str | None) -> None:
+        """Mark the events that show an invariant violation: each involved node's ``peek`` reply, or its last event."""
+        nodes = self._rules.apps(world.nodes)
+        guilty = minimal_failing_subset(
+            list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})
+        )
+        for name in guilty:
+            if peek is None:
+                self.about += [event for event in self.events if event.node == name][-1:]
+                continue
+            self._now += STEP_S
+            self._add(name, "request", operation=-1, name=peek, args=[])
+            self.about.append(self._add(name, "reply", operation=-1, name=peek, value=short(nodes[name]), ok=True))

@@ -1,0 +1,238 @@
+"""Finds the turning point of a counterexample: the step after which no message order can prevent the violation.
+
+A check reports where a property is violated, but the bug usually acts earlier.
+:mod:`gostore.explore.diagnosis.recoverability` defines when a state is *lost*, meaning that a violation has become
+unavoidable.
+
+**Which step is reported.** It is not always the first step that leads to a lost state. A lock that grants every request
+is lost as soon as two clients have asked, since every order then admits both. But the bug is the grant, not the
+request. The reported step is therefore the first one, from that point on, that causes the violation *however long it is
+delayed*. To test a step, only its causal predecessors are executed. The other nodes then continue, and their clients
+send requests freely. The step qualifies if, whenever it is taken, every fault-free continuation violates the property.
+
+If no step qualifies, the first step that leads to a lost state is reported after all; if that is a client request, the
+last step, in which the violation occurs, is reported instead. A crash that leads to the first lost state is always
+reported, because the state that it erases is the bug. A timer expiry is not blamed if it starts the execution, since
+nothing would happen without it. Nor is it blamed if the node only resends a message: any message may be duplicated, and
+the receiver is responsible for detecting that.
+"""
+
+from __future__ import annotations
+
+import html
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest
+from gostore.core.intervals import proportion_interval
+from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.failure_trace import FailureTrace, resolve_token_step
+from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
+from gostore.explore.diagnosis.stale_overwrite import find_stale_overwrite
+from gostore.explore.diagnosis.step_text import (
+    describe_earlier_crash,
+    describe_stale_overwrite,
+    describe_step,
+    is_power_cut,
+    line_of,
+)
+from gostore.explore.model.global_state import Budget, GlobalState
+from gostore.explore.search.base import Invariant
+from gostore.explore.search_config import Setup
+from gostore.protocol.texts import text_of
+from gostore.protocol.values import unpack
+from gostore.viz.scene import plural
+
+NETWORKS_OF: Final = {"lossy": "once", "fifo": "fifo"}
+"""Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""
+
+WORLDS_MAX: Final = 50_000
+LIMIT_S: Final = 10.0
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class TurningPoint:
+    """The step of a counterexample after which no message order can prevent the violation.
+
+    ``step`` is its number in ``found.steps``, counted from 1, or 0 if the initial state already violates the property.
+    ``node`` is the node that takes the step, ``text`` describes the step, and ``message`` is the message delivered in
+    it, if any. ``line`` and ``source`` give the line of the class that leads to the violation; ``line`` is 0 if the
+    class runs in another process or did nothing. ``violation`` describes the violation, which occurs ``later`` steps
+    after this one.
+
+    ``complete`` is true if every order was tried. Otherwise random orders were sampled and all of them violated the
+    property; ``low`` is then a lower bound, at 95 % confidence, on the fraction of all orders that do.
+    """
+
+    step: int
+    node: str
+    text: str
+    message: str
+    line: int
+    source: str
+    later: int
+    violation: str
+    complete: bool
+    low: float = 1.0
+    picture: Callable[..., Any] | None = field(default=None, compare=False)
+    power_cut: int = 0
+    """The number of an earlier step whose crash, and the state that it erased, led to this step; otherwise 0."""
+    undone: int = 0
+    """The number of an earlier step in which a stale message overwrote newer state and led to this step, or 0.
+
+    If it is set, ``line`` refers to that earlier step.
+    """
+
+    @property
+    def hint(self) -> str:
+        """A sentence that describes the turning point; empty if the violation occurs in this step or initially."""
+        return f"It was too late after step {self.step}: {self.text}" if self.later else ""
+
+    @property
+    def sentence(self) -> str:
+        """A sentence that describes both the turning point and the resulting violation."""
+        if not self.step:
+            return f"The initial state already violates the property: {self.violation}"
+        if not self.later:
+            return (
+                f"An order of messages could have avoided the violation until the last step, {self.step}: {self.text}"
+            )
+        return f"{self.hint}; {plural(self.later, 'step')} later, {self.violation}"
+
+    @property
+    def certainty(self) -> str:
+        """A sentence that says whether the result is exhaustive or based on random sampling."""
+        if self.complete:
+            return "Every order from there on was tried."
+        return (
+            f"There are too many orders to try them all. {DRAWN} random ones were tried, and all of them fail: "
+            f"with 95 % confidence, at least {self.low:.1%} of all orders do."
+        )
+
+    def __str__(self) -> str:
+        line = [f"    line {self.line}: {self.source}"] if self.line else []
+        return "\n".join([self.sentence, *line, self.certainty])
+
+    __repr__ = __str__
+
+    def space_time(self, **options: Any) -> Any:
+        """Draw the counterexample as a space-time diagram in which this step is marked."""
+        if self.picture is None:
+            raise BadRequest("nothing has recorded this failure, so there is no diagram")
+        return self.picture(**options)
+
+    def _repr_html_(self) -> str:
+        text = "".join(f"<p>{html.escape(line)}</p>" for line in str(self).splitlines())
+        return text + (str(self.picture()._repr_html_()) if self.picture is not None else "")
+
+
+class _TurningPointSearch:
+    """The search for the turning point of one counterexample."""
+
+    def __init__(self, course: FailureTrace, futures: RecoverabilitySearch) -> None:
+        self._course = course
+        self._futures = futures
+        self.complete = True
+
+    def place(self) -> int:
+        """Return the index of the turning point among the steps, counted from 0, or -1 if there are no steps."""
+        steps = self._course.steps
+        first = last = len(steps) - 1
+        while first > 0 and self._is_lost(self._course.worlds[first]):
+            first -= 1
+        if last < 0 or is_power_cut(steps[first]):
+            return first
+        begins = first == 0 and steps[0].kind == "timer"
+        blamed = [index for index in range(first + begins, last) if not _only_repeats(self._course, index)]
+        fallback = first if first in blamed and steps[first].kind != "request" else last
+        return next((index for index in blamed if self._is_fatal(index)), fallback)
+
+    def _is_lost(self, world: GlobalState) -> bool:
+        lost = self._futures.is_lost(world)
+        if lost is None:
+            lost = self._futures.seems_lost(world)
+            self.complete = self.complete and not lost
+        return lost
+
+    def _is_fatal(self, index: int) -> bool:
+        course = self._course
+        walk = course.only(course.pasts[index] - {index})
+        if walk is None or not self._futures.is_fatal(walk.world, resolve_token_step(walk, course.told[index])):
+            return False
+        self.complete = self.complete and not self._futures.is_over()
+        return True
+
+
+def _only_repeats(course: FailureTrace, index: int) -> bool:
+    """Return whether a step is a timer expiry that only resends messages, which the network could duplicate anyway."""
+    step = course.steps[index]
+    if step.kind != "timer":
+        return False
+    sent = [set(course.rules.outcome(course.worlds[one], course.steps[one]).sent) for one in range(index + 1)]
+    return bool(sent[index]) and sent[index] <= set().union(*sent[:index])
+
+
+def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
+    """Return whether a step sends the very request that never gets a reply. Sending it is not the bug."""
+    clients, step = course.rules.clients, course.steps[index]
+    if step.kind != "request":
+        return False
+    asked = clients.request(course.worlds[index].clients, step.what)
+    return asked in clients.waiting(course.worlds[-1].clients)
+
+
+def turning_point(
+    token: Token,
+    found: Setup,
+    always: Invariant | None,
+    *,
+    violation: str = "",
+    picture: Callable[[], Any] | None = None,
+    worlds_max: int = WORLDS_MAX,
+    limit_s: float = LIMIT_S,
+) -> TurningPoint:
+    """Find the turning point of the counterexample in ``token``.
+
+    ``found`` is the configuration of the search, ``violation`` is the check's description of the violation, and
+    ``picture`` draws the counterexample. Raises :class:`BadRequest` if the steps do not fit the class.
+    """
+    what = (violation or token.what).partition("\n")[0]
+    end_s = time.monotonic() + limit_s
+
+    def look() -> TurningPoint:
+        rules = found.rules(NETWORKS_OF[token.channels], Budget(), token.answers)
+        course = FailureTrace.of(rules, token.steps)
+        answers = not any(map(is_power_cut, course.steps))
+        search = _TurningPointSearch(course, RecoverabilitySearch(rules, always, answers, worlds_max, end_s))
+        index = search.place()
+        if token.kind == "waits" and index >= 0 and _is_asked_in_vain(course, index):
+            index = len(course.steps) - 1
+        if index < 0:
+            return TurningPoint(0, "", "", "", 0, "", 0, what, True, picture=picture)
+        world, step = course.worlds[index], course.steps[index]
+        # State lost in a crash becomes visible only later, in the node's subsequent messages.
+        cuts = (before for before in course.pasts[index] - {index} if is_power_cut(course.steps[before]))
+        cut = max(cuts, default=-1)
+        text = describe_step(rules, world, step)
+        if cut >= 0:
+            text += f" ({describe_earlier_crash(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
+        needed = next((number for sender, number in course.sources.values() if sender == index), None)
+        line, source = line_of(rules, world, step, needed)
+        undone = find_stale_overwrite(course, index)
+        if undone is not None:
+            old_world, old = course.worlds[undone.place], course.steps[undone.place]
+            text += f" (in step {undone.place + 1}, {describe_stale_overwrite(rules, old, undone.newer)})"
+            line, source = line_of(rules, old_world, old, None, saves=True)
+        low = 1.0 if search.complete else proportion_interval([1.0], DRAWN)[1]
+        message = ""
+        if step.kind in ("message", "double"):
+            message = text_of(unpack(rules.nodes.messages[step.what].data))
+        return TurningPoint(
+            index + 1, found.names[step.node], text, message, line, source,
+            len(course.steps) - 1 - index, what, search.complete, low, picture, cut + 1,
+            0 if undone is None else undone.place + 1,
+        )  # fmt: skip
+
+    return found.settled(look)

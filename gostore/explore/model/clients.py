@@ -1,0 +1,148 @@
+"""The clients in the model: their progress through their requests, and the monitor's state for the replies.
+
+Each client sends its requests one after the other, at arbitrary times. If the node that should reply crashes, the
+request ends without a reply. It may or may not have taken effect, and the client continues with its next request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
+from gostore.explore.model.transitions import VisibleEffects
+
+REQUESTS_MAX: Final = 1_000
+"""The maximum number of requests per client. Request ``k`` of client ``i`` has the number ``i * REQUESTS_MAX + k``."""
+
+
+class ClientState(NamedTuple):
+    """The clients' part of a global state.
+
+    ``at[i]`` encodes the progress of client ``i``: ``2 * k`` if request ``k`` is next, ``2 * k + 1`` while it waits for
+    the reply. ``lost`` lists requests that may still take effect but need not be answered: those whose node crashed,
+    and those from before the search. ``known`` is the monitor's state.
+    """
+
+    at: tuple[int, ...]
+    lost: tuple[int, ...]
+    known: Any
+
+
+class InitialHistory(NamedTuple):
+    """A summary of the client history before the search began, when it starts from a running simulation.
+
+    ``known`` and ``lost`` initialize the first :class:`ClientState`. ``open`` maps the numbers that nodes use for
+    unanswered requests to their numbers in ``lost``. ``calm`` is true if no message was lost and no node crashed, so
+    that every request must get a reply. ``waits`` maps a client to its request in ``lost`` that must be answered before
+    the client continues.
+    """
+
+    known: Any
+    lost: tuple[int, ...] = ()
+    open: Mapping[int, int] = {}
+    calm: bool = True
+    waits: Mapping[str, int] = {}
+
+
+class Clients:
+    """The transition function of the clients. Each distinct :class:`ClientState` gets a number, as node states do.
+
+    ``asks`` lists the requests of each client, in order.
+    """
+
+    def __init__(self, asks: list[list[PlannedRequest]], judge: PropertyMonitor, before: InitialHistory) -> None:
+        self.asks = asks
+        self.judge = judge
+        self._before = before
+        self.fronts: list[ClientState] = []
+        self._numbers: dict[ClientState, int] = {}
+        self._can_ask: dict[int, tuple[int, ...]] = {}
+        self._told: dict[tuple[int, int, VisibleEffects], int | Rejection] = {}
+        self.first = self._number(ClientState((0,) * len(asks), before.lost, before.known))
+
+    def _number(self, front: ClientState) -> int:
+        number = self._numbers.get(front)
+        if number is None:
+            number = self._numbers[front] = len(self.fronts)
+            self.fronts.append(front)
+        return number
+
+    def can_ask(self, number: int) -> tuple[int, ...]:
+        """Return the clients that have a request left and await no reply, in the client state ``number``."""
+        ready = self._can_ask.get(number)
+        if ready is None:
+            at, lost, _ = self.fronts[number]
+            waits = self._before.waits
+            ready = self._can_ask[number] = tuple(
+                client
+                for client, asks in enumerate(self.asks)
+                if not at[client] & 1 and at[client] // 2 < len(asks) and waits.get(asks[0].client) not in lost
+            )
+        return ready
+
+    def request(self, number: int, client: int) -> int:
+        """Return the number of the request that ``client`` would send next in the client state ``number``."""
+        return client * REQUESTS_MAX + self.fronts[number].at[client] // 2
+
+    def asked(self, number: int, client: int) -> int:
+        """Return the client state that follows when ``client`` sends its next request."""
+        at, lost, known = self.fronts[number]
+        return self._number(ClientState((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
+
+    def waiting(self, number: int) -> tuple[int, ...]:
+        """Return the requests that may still take effect: those awaiting a reply, and those without an outcome."""
+        at, lost, _ = self.fronts[number]
+        return (*lost, *(client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1))
+
+    def told(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
+        """Return the client state after a node's replies and deliveries, or a :class:`Rejection` for a violation."""
+        key = number, node, told
+        successor = self._told.get(key)
+        if successor is None:
+            successor = self._told[key] = self._after(number, node, told)
+        return successor
+
+    def _after(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
+        for request, ok, data in told.replies:
+            at, lost, known = self.fronts[number]
+            client, position = divmod(request, REQUESTS_MAX)
+            if request in self._before.open:
+                request = self._before.open[request]
+                lost = tuple(other for other in lost if other != request)
+            elif at[client] == 2 * position + 1:
+                at = (*at[:client], at[client] + 1, *at[client + 1 :])
+            else:
+                continue  # a reply to a request that the client has given up on
+            known = self.judge.replied(known, request, ok, data, self.waiting(number))
+            if isinstance(known, Rejection):
+                return known
+            number = self._number(ClientState(at, lost, known))
+        for data in told.delivered:
+            at, lost, known = self.fronts[number]
+            known = self.judge.delivered(known, node, data)
+            if isinstance(known, Rejection):
+                return known
+            number = self._number(ClientState(at, lost, known))
+        return number
+
+    def ended(self, number: int, node: int) -> int:
+        """Return the client state after ``node`` crashes: its clients give up on their pending requests."""
+        at, lost, known = self.fronts[number]
+        affected = [
+            client for client, asks in enumerate(self.asks) if at[client] & 1 and asks[at[client] // 2].node == node
+        ]
+        if not affected:
+            return number
+        lost = tuple(sorted((*lost, *(client * REQUESTS_MAX + at[client] // 2 for client in affected))))
+        return self._number(
+            ClientState(tuple(progress + (client in affected) for client, progress in enumerate(at)), lost, known)
+        )
+
+    def at_end(self, number: int) -> str:
+        """Return the monitor's violation, or "", for an execution that ends in the client state ``number``."""
+        if not self._before.calm:
+            return ""
+        front = self.fronts[number]
+        waiting = tuple(request for request in self.waiting(number) if request not in front.lost)
+        return self.judge.at_end(front.known, waiting)

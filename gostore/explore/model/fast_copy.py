@@ -1,0 +1,133 @@
+"""A fast path for copying protocol objects, ten times as fast as :mod:`gostore.explore.model.state_copy`.
+
+Most protocol classes hold only numbers, strings, containers, their ``me`` and unanswered requests. The C pickler copies
+these without calling back into Python for each part. It rejects everything else, so states with functions, classes or
+instances from the user's own module fall back to the general implementation.
+"""
+
+from __future__ import annotations
+
+import io
+import pickle
+import types
+from typing import Any, Final, NoReturn
+
+from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.state_copy import defines_slots, uses_default_pickling
+from gostore.protocol.node import Core, Me, Request
+
+REFUSED_MAX: Final = 20
+"""After this many failed attempts, the fast path is no longer tried for a node's object."""
+
+
+class _NotPlainData(Exception):
+    """Raised when the fast pickler meets a value that is not plain data."""
+
+
+class FastCopier:
+    """Makes fast copies of one node's protocol object. :meth:`freeze` returns None if the state is not plain data."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._cls = type(core.app)
+        self._left = REFUSED_MAX if _is_usual(self._cls) else 0
+        self._data = io.BytesIO()
+        self._pickler = pickle.Pickler(self._data, protocol=5)
+        self._pickler.dispatch_table = _TABLE
+        self._requests: tuple[str, ...] = ()
+        """The attributes that each hold a request to which nothing else in the state refers."""
+
+    def freeze(self) -> bytes | None:
+        if self._left == 0 or type(self._core.app) is not self._cls:
+            return None
+        attributes = vars(self._core.app).copy()
+        if attributes.get("me") is self._core.me:
+            attributes["me"] = None
+        elif "me" in attributes:
+            return None
+        requests = []
+        for name in self._requests:
+            value = attributes.get(name)
+            if type(value) is Request:
+                attributes[name] = None
+                requests.append((name, value.number, value.kind, value.args, value.answered))
+        if len(requests) > 1 and len({id(getattr(self._core.app, name)) for name, *_ in requests}) < len(requests):
+            return None  # two references to one request differ from two equal requests
+        _requests_seen[0] = 0
+        data, pickler = self._data, self._pickler
+        data.seek(0)
+        data.truncate()
+        pickler.clear_memo()
+        try:
+            pickler.dump((attributes, requests))
+        except MemoryError:
+            raise  # the search has exhausted the memory; this value is not at fault
+        except Exception:  # any class inside the user's object may raise anything
+            self._left -= 1
+            return None
+        return self._refreeze() if _requests_seen[0] else data.getvalue()
+
+    def _refreeze(self) -> bytes | None:
+        """Finish a :meth:`freeze` in which the pickler met requests, which are slow to pickle.
+
+        If only top-level attributes refer to them, remember these attributes and freeze again without pickling them.
+        """
+        requests = {name: value for name, value in vars(self._core.app).items() if type(value) is Request}
+        if not self._requests and len(requests) == _requests_seen[0] == len(set(map(id, requests.values()))):
+            self._requests = tuple(requests)
+            return self.freeze()
+        if self._requests:
+            self._left = 0
+            return None
+        return self._data.getvalue()
+
+    def thaw(self, frozen: bytes, core: Core | None = None) -> Any:
+        """Return a new copy of a frozen object, attached to ``core`` if given and otherwise to the original core."""
+        core = _thawing[0] = core or self._core
+        attributes, requests = pickle.loads(frozen)  # noqa: S301 - produced by freeze()
+        if "me" in attributes:
+            attributes["me"] = core.me
+        for name, *request in requests:
+            attributes[name] = _request(*request)
+        app = object.__new__(self._cls)
+        vars(app).update(attributes)
+        return app
+
+
+def _is_usual(cls: type) -> bool:
+    """Return whether ``__dict__`` fully describes an instance of ``cls``: no slots, ``__new__`` or pickling hooks."""
+    return (
+        "__new__" not in {name for base in cls.__mro__[:-1] for name in vars(base)}
+        and uses_default_pickling(cls)
+        and not defines_slots(cls)
+        and not any(hasattr(cls, name) for name in ("__setstate__", "__getnewargs__", "__getnewargs_ex__"))
+        and getattr(cls, "__getstate__", None) is getattr(object, "__getstate__", None)
+    )
+
+
+_thawing: Final[list[Any]] = [None]
+"""Holds the core to which the copy that is being unpickled belongs."""
+
+_requests_seen: Final = [0]
+"""Holds the number of requests that the pickler has met during the current freeze."""
+
+
+def _reduced(value: Request) -> tuple[Any, ...]:
+    _requests_seen[0] += 1
+    return _request, (value.number, value.kind, value.args, value.answered)
+
+
+def _request(number: int, kind: str, args: tuple[Any, ...], answered: bool) -> Request:
+    request = Request(_thawing[0], number, kind, args)
+    request.answered = answered
+    return request
+
+
+def _refuse(_: object) -> NoReturn:
+    raise _NotPlainData
+
+
+_TABLE: Final[dict[type, Any]] = {
+    Request: _reduced,
+    **dict.fromkeys((Core, Me, FixedRandom, types.MethodType, types.BuiltinMethodType), _refuse),
+}

@@ -1,0 +1,370 @@
+"""The memoized transition function of the nodes: each callback runs only once for a given state and event.
+
+The effect of a callback depends only on its node's state and on the event. Node states and messages are therefore
+numbered, and :meth:`NodeTransitions.after` caches each outcome. A search then consists mostly of lookups: the student's
+code runs a few thousand times for millions of steps.
+
+**Saves.** As in every cluster, a save is on disk before any later action leaves the node. The only crash point within a
+callback is therefore the moment before a saved value reaches the disk. :attr:`Outcome.cuts` holds the outcomes of such
+crashes: the node has sent the messages that preceded the save, and restarts with the previous value on its disk.
+
+**Timers** have no absolute expiry time here, only an order: a timer that was set earlier with the same or a shorter
+duration fires first. When a timer fires, at least its duration has elapsed for the other timers of its node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from gostore.core.slots import PolicySource
+from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.source_lines import TracedEffect
+from gostore.explore.model.user_objects import (
+    CLOCK,
+    NAMES,
+    CallbackResult,
+    Callbacks,
+    HiddenStateFound,
+    LocalCallbacks,
+    RemoteProgramHost,
+)
+from gostore.protocol.driver import Driver
+from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
+from gostore.protocol.program import Runnable
+from gostore.protocol.store import SavedValue
+
+if TYPE_CHECKING:
+    from gostore.sim.world import SimNode
+
+CUTS_MAX: Final = 4
+"""The maximum number of saves in one callback for which the search tries a crash just before the save."""
+
+
+class CallbackLimitReached(Exception):
+    """Raised when the search would run more callbacks than :attr:`NodeTransitions.callbacks_max` allows."""
+
+
+class Event(NamedTuple):
+    """An input to one node. ``kind`` is ``message``, ``timer``, ``request``, ``crash`` or ``start``.
+
+    ``what`` is the number of the message or request, or the name of the timer.
+    """
+
+    kind: str
+    what: Any = None
+
+
+_START: Final = Event("start")
+
+
+class Message(NamedTuple):
+    """A message between two nodes, given by index. ``copy`` distinguishes equal messages in flight at once."""
+
+    sender: int
+    to: int
+    label: str
+    data: bytes
+    copy: int = 0
+
+
+class VisibleEffects(NamedTuple):
+    """The effects of a callback that clients and the application see: replies (request, ok, value) and deliveries."""
+
+    replies: tuple[tuple[int, bool, bytes], ...] = ()
+    delivered: tuple[bytes, ...] = ()
+
+
+NOTHING: Final = VisibleEffects()
+
+
+@dataclass(slots=True, eq=False)
+class Outcome:
+    """The result of one event at one node: its next ``state``, the numbers of the messages ``sent``, and other effects.
+
+    ``cuts[i]`` is the alternative outcome in which the node crashes just before the callback's save ``i`` is on disk.
+    """
+
+    state: int
+    sent: tuple[int, ...]
+    told: VisibleEffects = NOTHING
+    notes: tuple[str, ...] = ()
+    failed: Failed | None = None
+    cuts: tuple[Outcome, ...] = ()
+
+
+@dataclass(slots=True, eq=False)
+class State:
+    """The local state of one node in the model: its object, timers, disk, incarnation and clock.
+
+    ``app`` is the state number of the user's object, or -1 while the node is down. ``timers`` lists each timer's name
+    and an upper bound on its remaining seconds, in the order in which they were set. ``clock_s`` is the value of
+    ``me.now()``.
+    """
+
+    node: int
+    app: int
+    timers: tuple[tuple[Hashable, float], ...]
+    disk: bytes | None
+    life: int
+    clock_s: float
+    view: Any = None
+
+    def due(self) -> Iterator[int]:
+        """Yield the indexes of the timers that may fire next."""
+        shortest = float("inf")
+        for index, (_, seconds) in enumerate(self.timers):
+            if seconds < shortest:
+                shortest = seconds
+                yield index
+
+
+class TrackedStateParts:
+    """The optional parts of a node's state that the search tracks, in addition to attributes, timers and disk.
+
+    Each :class:`HiddenStateFound` adds a part. ``clock`` and ``life`` say whether the clock and the incarnation number
+    are tracked. ``shared`` names the global variables ``("", name)`` and class attributes ``(class, name)`` that
+    change.
+    """
+
+    def __init__(self) -> None:
+        self.clock = False
+        self.life = False
+        self.shared: set[tuple[str, str]] = set()
+
+    def add(self, error: HiddenStateFound) -> None:
+        if error.what == CLOCK:
+            self.clock = True
+        else:
+            self.shared.add(error.what)
+
+
+class NodeTransitions:
+    """Numbers the states and messages of all nodes, and memoizes the transitions between the states.
+
+    ``programs`` and ``names`` have one entry for each node. ``requests`` maps a request number to its kind and
+    arguments.
+    """
+
+    def __init__(
+        self,
+        programs: list[Runnable],
+        names: list[str],
+        requests: Mapping[int, tuple[str, tuple[Any, ...]]],
+        parts: TrackedStateParts,
+        answers: str = "any",
+    ) -> None:
+        self.names = names
+        self.states: list[State] = []
+        self.messages: list[Message] = []
+        self.callbacks = 0
+        self.callbacks_max = float("inf")
+        self.answers = FixedRandom(answers)
+        self._programs = programs
+        self._requests = requests
+        self._parts = parts
+        self._numbers: dict[Any, int] = {}
+        self._message_numbers: dict[Message, int] = {}
+        self._next_copies: dict[int, int] = {}
+        """Maps a message number to the number of its next copy."""
+        self._known: dict[tuple[int, Event], Outcome] = {}
+        self._indexes = {name: index for index, name in enumerate(names)}
+        local_apps = LocalCallbacks(programs, self.answers, parts.shared, parts.clock)
+        remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
+                     if isinstance(program, RemoteProgramHost)}  # fmt: skip
+        self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
+        parts.life = NAMES in parts.shared or any("life" in program.source.source for program in programs)
+
+    # events
+
+    def start(self, node: int) -> Outcome:
+        """Return the outcome of the first start of a node."""
+        outcome = self._known.get((-1 - node, _START))
+        if outcome is None:
+            outcome = self._known[-1 - node, _START] = self._start(node, None, 1, 0.0)
+        return outcome
+
+    def adopt(self, node: int, driver: Driver) -> int:
+        """Copy the current state of a running simulated node into the model, and return its number."""
+        core = driver.core
+        effects = _EffectCollector(node, core.saved, driver.life, driver.timers_left(), core.clock())
+        return self._remember(effects, self._apps[node].adopt(node, core, effects.disk, driver.life))
+
+    def after(self, state: int, event: Event) -> Outcome:
+        """Return the outcome of ``event`` in the node state ``state``, running the callback only the first time.
+
+        Raises :class:`HiddenStateFound` and :class:`PolicyError`.
+        """
+        outcome = self._known.get((state, event))
+        if outcome is None:
+            outcome = self._known[state, event] = self._run(state, event)
+        return outcome
+
+    def down(self, node: int, machine: SimNode) -> int:
+        """Return the state number for a simulated node that is down, based on the contents of its disk."""
+        return self._remember(_EffectCollector(node, SavedValue(machine.disk).open(), machine.incarnation, [], 0.0), -1)
+
+    def crash(self, state: int) -> int:
+        """Return the number of the state that results when the node crashes in ``state``."""
+        return self._remember(self.states[state], -1)
+
+    def _run(self, number: int, event: Event) -> Outcome:
+        before = self.states[number]
+        if event.kind == "start":
+            return self._start(before.node, before.disk, before.life + 1, before.clock_s)
+        assert before.app >= 0, "a node that is down gets no events"
+        effects = _EffectCollector(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        args = self._arguments(effects, event)
+        self._count()
+        result = self._apps[before.node].run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
+        if result.app == before.app and event.kind == "message" and not any(result.batches):
+            return Outcome(number, ())  # the common case: the message is ignored
+        return self._perform(effects, result)
+
+    def _count(self) -> None:
+        if self.callbacks >= self.callbacks_max:
+            raise CallbackLimitReached
+        self.callbacks += 1
+
+    def _arguments(self, effects: _EffectCollector, event: Event) -> tuple[Any, ...]:
+        """Return the arguments of the callback for ``event``. For a timer, also remove it and advance the clock."""
+        if event.kind == "message":
+            message = self.messages[event.what]
+            return self.names[message.sender], message.data
+        if event.kind == "timer":
+            effects.fire(event.what)
+            return (event.what,)
+        return event.what, *self._requests[event.what]
+
+    def _start(self, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
+        peers = tuple(name for name in self.names if name != self.names[node])
+        self._count()
+        result = self._apps[node].start(node, self.names[node], peers, life, disk, clock_s)
+        return self._perform(_EffectCollector(node, disk, life, [], clock_s), result)
+
+    # outcomes
+
+    def _perform(self, effects: _EffectCollector, ran: CallbackResult) -> Outcome:
+        """Turn a callback's actions into an :class:`Outcome`.
+
+        The main outcome assumes that every save reaches the disk; its ``cuts`` cover a crash before each save.
+        """
+        cuts: list[Outcome] = []
+        for batch in ran.batches:
+            written = None
+            for action in batch:
+                if isinstance(action, Send):
+                    to, label, data = action
+                    effects.sent.append(self.number(Message(effects.node, self._indexes[to], label, data)))
+                elif isinstance(action, Write):
+                    written = action.data
+                else:
+                    effects.take(action)
+            if written is not None:
+                if len(cuts) < CUTS_MAX and effects.failed is None:
+                    cuts.append(effects.outcome(self._remember(effects, -1)))
+                effects.disk = written
+        return effects.outcome(self._remember(effects, ran.app), tuple(cuts))
+
+    def _remember(self, effects: _EffectCollector | State, app: int) -> int:
+        """Return the number of a node state, assigning one if it is new. ``app`` is -1 for a node that is down."""
+        clock_s = effects.clock_s if self._parts.clock else 0.0
+        timers = tuple(effects.timers) if app >= 0 else ()
+        key = (effects.node, app, timers, effects.disk, clock_s, effects.life if self._parts.life else 0)
+        number = self._numbers.get(key)
+        if number is None:
+            number = self._numbers[key] = len(self.states)
+            self.states.append(State(effects.node, app, timers, effects.disk, effects.life, clock_s))
+        return number
+
+    def number(self, message: Message) -> int:
+        """Return the number of ``message``, assigning one if the message is new."""
+        number = self._message_numbers.get(message)
+        if number is None:
+            number = self._message_numbers[message] = len(self.messages)
+            self.messages.append(message)
+        return number
+
+    def another(self, number: int) -> int:
+        """Return the number of the next copy of a message, for use when an equal message is already in flight."""
+        next_copy = self._next_copies.get(number)
+        if next_copy is None:
+            message = self.messages[number]
+            next_copy = self._next_copies[number] = self.number(message._replace(copy=message.copy + 1))
+        return next_copy
+
+    def original(self, number: int) -> int:
+        """Return the number of the first copy of the given message."""
+        message = self.messages[number]
+        return self.number(message._replace(copy=0)) if message.copy else number
+
+    # inspection
+
+    def callbacks_run(self) -> Iterator[tuple[int, Event, Outcome]]:
+        """Yield every transition computed so far as (state before, event, outcome)."""
+        return ((state, event, outcome) for (state, event), outcome in list(self._known.items()))
+
+    def acts(self, state: int, event: Event) -> list[TracedEffect]:
+        """Return the effects of ``event`` in ``state`` with their source lines; empty if the class runs remotely."""
+        before = self.states[state]
+        effects = _EffectCollector(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        args = self._arguments(effects, event)
+        return self._apps[before.node].acts(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
+
+    def attributes(self, number: int) -> list[list[str]]:
+        """Return the name and shortened value of each attribute in a node state; empty while the node is down."""
+        state = self.states[number]
+        return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.app >= 0 else []
+
+    def source_of(self, node: int) -> PolicySource:
+        """Return the source code of a node's class."""
+        return self._programs[node].source
+
+    def view(self, number: int) -> Any:
+        """Return a copy of the user's object in a node state, for reading only; None while the node is down."""
+        state = self.states[number]
+        if state.view is None and state.app >= 0:
+            state.view = self._apps[state.node].view(state.app, state.disk, state.life)
+        return state.view
+
+
+class _EffectCollector:
+    """Accumulates the effects of a callback's actions while its :class:`Outcome` is built."""
+
+    def __init__(
+        self, node: int, disk: bytes | None, life: int, timers: list[tuple[Hashable, float]], clock_s: float
+    ) -> None:
+        self.node, self.disk, self.life, self.timers, self.clock_s = node, disk, life, timers, clock_s
+        self.sent: list[int] = []
+        self.replies: list[tuple[int, bool, bytes]] = []
+        self.delivered: list[bytes] = []
+        self.notes: list[str] = []
+        self.failed: Failed | None = None
+
+    def fire(self, name: Hashable) -> None:
+        """Remove an expired timer, and advance the clock and the other timers by its remaining time."""
+        passed = next(seconds for timer, seconds in self.timers if timer == name)
+        self.clock_s = round(self.clock_s + passed, 9)
+        self.timers = [(timer, max(round(left - passed, 9), 0.0)) for timer, left in self.timers if timer != name]
+
+    def take(self, action: Action) -> None:
+        match action:
+            case SetTimer(name, _) | CancelTimer(name):
+                self.timers = [timer for timer in self.timers if timer[0] != name]
+                if isinstance(action, SetTimer):
+                    self.timers.append((name, action.seconds))
+            case Reply(request, ok, data):
+                self.replies.append((request, ok, data))
+            case Deliver(data):
+                self.delivered.append(data)
+            case Note(text):
+                self.notes.append(text)
+            case Failed():
+                self.failed = action
+
+    def outcome(self, state: int, cuts: tuple[Outcome, ...] = ()) -> Outcome:
+        visible = (
+            VisibleEffects(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
+        )
+        return Outcome(state, tuple(self.sent), visible, tuple(self.notes), self.failed, cuts)

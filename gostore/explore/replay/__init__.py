@@ -1,0 +1,1 @@
+"""Replays a counterexample or a recorded run in a simulated cluster."""

@@ -1,0 +1,532 @@
+"""A simulated cluster that replays a recording: every node receives its recorded inputs at the recorded times.
+
+The cluster is a regular simulation, with a history, deliveries, attributes and a diagram. The inputs of its nodes come
+from the recording instead of the simulated network: :class:`RecordedCluster` holds each message and timer until the
+recorded step that delivers or fires it. Clock readings and random numbers come from the recording too.
+
+As long as the class behaves as it did, each callback issues the same actions, which are compared with a recorded
+checksum. The first mismatch is where the replay diverges; see
+:attr:`gostore.explore.replay.recording.RecordingReplay.parted`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import math
+import os
+import random
+import weakref
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Callable, Hashable, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from operator import attrgetter, itemgetter
+from typing import Any, Final, cast
+
+from gostore.check.history import Operation
+from gostore.client.nodes import ProcessState
+from gostore.core.errors import BadRequest
+from gostore.explore.search.base import Invariant, evaluate_invariant
+from gostore.protocol import open_programs
+from gostore.protocol.driver import Driver, Timer
+from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
+from gostore.protocol.program import Runnable
+from gostore.protocol.store import SavedValue
+from gostore.protocol.texts import text_of
+from gostore.protocol.values import unpack_foreign as unpack
+from gostore.recordings.chance import restored_state
+from gostore.recordings.noted import (
+    BEGUN,
+    COPY,
+    MESSAGE,
+    REQUEST,
+    RecordingProtocol,
+    checksum_actions,
+    key_of_timer,
+    timer_of,
+)
+from gostore.recordings.recording import ExternalEvent, RecordedRequest, RecordedStep, Recording
+from gostore.recordings.remembered import MemoryInputLog
+from gostore.recordings.states import ModuleVariables, restore_app
+from gostore.sim.base import SimOptions
+from gostore.sim.loop import Processor
+from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
+from gostore.sim.protocols import SimProtocolCluster
+from gostore.sim.world import SimNode
+from gostore.testbed.protocols import PRINTED_MAX
+from gostore.usercode.clocks import EPOCH_S, Clock
+
+VIRTUAL_S_MAX: Final = 1e9
+MOMENT_S: Final = 1e-7
+"""The virtual time inserted between two steps that were recorded with the same timestamp."""
+
+
+@dataclass(frozen=True, slots=True)
+class Divergence:
+    """The point at which a replay diverges from its recording: the ``step`` number, the ``node``, and a description."""
+
+    step: int
+    node: str
+    sentence: str
+
+    def __str__(self) -> str:
+        return self.sentence
+
+
+class _ReplayEnded(Exception):
+    """Raised to end a replay when the next recorded step cannot be executed."""
+
+
+@dataclass(slots=True, eq=False)
+class _HeldMessage:
+    """A message that a node has sent during the replay, held until the recording delivers it."""
+
+    to: str
+    number: int
+    stamp: int
+    sent_s: float
+    label: str
+    data: bytes
+    arrived: bool = False
+
+
+class _ReplayProgram:
+    """Wraps a protocol so that its nodes get the recorded clock readings, random numbers and saved values."""
+
+    def __init__(self, program: Runnable, cluster: Callable[[], RecordedCluster], names: tuple[str, ...]) -> None:
+        self._program, self._cluster, self.names = program, cluster, names
+        self.name, self.source = program.name, program.source
+
+    def core(
+        self, name: str, peers: tuple[str, ...], *, life: int, rng: Any, clock: Callable[[], float],
+        saved: bytes | None, note: Callable[[str], None],
+    ) -> Core:  # fmt: skip
+        """Create a core from the recorded start or checkpoint; see :class:`~gostore.protocol.program.Runnable`."""
+        cluster = self._cluster()
+        start_step = cluster.begun.get(name)
+        if start_step is None:
+            return self._program.core(name, peers, life=life, rng=rng, clock=clock, saved=saved, note=note)
+        life, _, saved, state, facts, *copied = start_step.what
+        if saved is not None:
+            unpack(saved)  # validate the nesting depth, because the protocol will decode it without that check
+        core = self._program.core(
+            name, peers, life=life, rng=rng if state is None else restored_state(state),
+            clock=cluster.reads.clock(facts), saved=saved, note=note,
+        )  # fmt: skip
+        if copied:
+            vars(core)["start"] = partial(cluster.resume, name, core, copied)
+        cluster.follow(name, core)
+        return core
+
+
+class _RecordedReads:
+    """Replays the values that the current callback read from clocks and from the machine's entropy source."""
+
+    def __init__(self, now_s: Callable[[], float]) -> None:
+        self.left: deque[Any] = deque()
+        self._now_s = now_s
+
+    def clock(self, facts: Mapping[str, Any]) -> Clock:
+        """Return a clock that yields the recorded readings. ``facts`` describes the recorded process."""
+
+        def read() -> float:
+            return float(self._next(float, self._now_s))
+
+        return Clock(read, read if facts["virtual"] else None, facts["begun_s"], self._through)
+
+    def _next(self, kind: type, otherwise: Callable[[], Any]) -> Any:
+        """Return the next recorded value of type ``kind``, or ``otherwise()`` if a modified class reads more."""
+        while self.left:
+            if type(value := self.left.popleft()) is kind:
+                return value
+        return otherwise()
+
+    def _through(self, function: Callable[[], Any]) -> Any:
+        called: Any = getattr(function, "func", function)
+        args: tuple[Any, ...] = getattr(function, "args", ())
+        if called is os.urandom:
+            return self._next(bytes, lambda: random.Random(args[0]).randbytes(args[0]))
+        if called.__name__.endswith("_ns"):
+            return self._next(int, lambda: round((EPOCH_S + self._now_s()) * 1e9))
+        return self._next(float, lambda: EPOCH_S + self._now_s())
+
+
+class _HeldTimer:
+    """A timer handle that never fires by itself; the replay fires the timer at its recorded step."""
+
+    def __init__(self, when_s: float) -> None:
+        self._when_s = when_s
+
+    def when(self) -> float:
+        return self._when_s
+
+    def cancel(self) -> None:
+        """Do nothing, because nothing was scheduled."""
+
+
+class _ReplayDriver(Driver):
+    """A driver for replays, in which a save completes only at the step at which the recording says it did."""
+
+    saving: bytes | None = None
+
+    async def write(self, data: bytes) -> None:
+        self.saving = data
+
+
+class _ReplayWire(NodeWire):
+    """The wire of one node incarnation during a replay. It holds messages and timers instead of scheduling them."""
+
+    _cluster: Any
+
+    def _new_driver(self, names: NodeNames, clock: Clock) -> Driver:
+        life, peers, *_ = self._cluster.begun[self._place.name].what
+        self._node.incarnation = life
+        return _ReplayDriver(
+            self._node.env, self._place.program, self, peers=tuple(peers), life=life, clock=clock,
+            figures=self._place.figures,
+        )  # fmt: skip
+
+    def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
+        sent = _HeldMessage(to, number, stamp, self._scheduler.now, label, data)
+        self._cluster.sent.setdefault((self._place.name, number), []).append(sent)
+
+    def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
+        return _HeldTimer(self._scheduler.now + seconds)
+
+    def reply(self, request: int, ok: bool, data: bytes) -> None:
+        self._cluster.answered(request, ok, data)
+
+
+class RecordedCluster(SimProtocolCluster):
+    """A simulated cluster that replays the first ``until`` steps of a recording when it starts, and pauses there."""
+
+    def __init__(self, recording: Recording, programs: Mapping[str, Runnable], steps: list[RecordedStep], until: int,
+                 always: Invariant | None) -> None:  # fmt: skip
+        self.played = recording
+        self.begun: dict[str, RecordedStep] = {}
+        """Maps each node to the recorded step of its most recent start."""
+        self.sent: dict[tuple[str, int], list[_HeldMessage]] = {}
+        """Maps (sender, message number) to the messages sent. Each incarnation of a sender restarts the numbers at 1.
+        """
+        self.parted: Divergence | None = None
+        self.taken = 0
+        """The number of recorded steps that have been replayed."""
+        self.wrong = ""
+        """The invariant violation after the latest step, or "". A violation ends the replay."""
+        first = {step.node: step for step in reversed(steps)}
+        self._truncated = {node for node, step in first.items() if step.kind == COPY or step.what[0] > 1}
+        """The nodes whose log does not begin at their first start. Only the receivers' logs have their earlier
+        messages.
+        """
+        self.refusing: dict[str, Callable[[str], None]] = {}
+        self._always = always
+        self._steps, self._until = steps, until
+        self._step: RecordedStep | None = None
+        self._operations: dict[int, Operation] = {}
+        """The operations of the client history, by their index in the recording."""
+        self._open: dict[int, tuple[str, int]] = {}
+        """Maps the number of an unanswered request to its node and its index in the recording."""
+        self._disks: dict[str, bytes | None] = {}
+        """The value that each node has saved on its disk."""
+        self._answers: dict[int, tuple[bool, bytes]] = {}
+        self._altered = {
+            (event.node, event.data.get("message")) for event in recording.happened if event.kind == "altered"
+        }  # fmt: skip
+        reference = weakref.ref(self)
+        names = recording.nodes
+        _, programs, ends = open_programs(programs[names[0]], programs)
+        replaying = {name: _ReplayProgram(program, cast(Any, reference), names) for name, program in programs.items()}
+        super().__init__(
+            len(names), replaying[names[0]],
+            SimOptions(name="recording", processor=Processor(0.0, 0.0), virtual_s_max=VIRTUAL_S_MAX, hashed=False),
+            others=replaying, channels="lossy",
+        )  # fmt: skip
+        self._programs_end += ends
+        self.channels = recording.channels
+        self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
+        self.reads = _RecordedReads(lambda: self.sim.now)
+
+    def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
+        return _ReplayWire(self, place, node)
+
+    def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
+        """Return an inactive recorder, because a replay is not recorded again."""
+        return RecordingProtocol(place.program, MemoryInputLog(life, active=False), float)
+
+    async def recording(self) -> Recording:
+        """Return the recording that this cluster replays."""
+        return self.played
+
+    async def wait_ready(self, timeout_s: float = 0.0) -> None:
+        """Return immediately, because the nodes stay in the state in which the replay left them."""
+
+    # starting the cluster replays the steps
+
+    async def _boot(self) -> None:
+        scheduler = self.sim.scheduler
+        self._record_faults(self.sim.client().env, lambda: scheduler.now)
+        try:
+            await self._perform()
+        except _ReplayEnded:
+            pass
+        await self._put_on_disks()
+
+    async def _perform(self) -> None:
+        until_s = self._steps[self._until].time_s if self._until < len(self._steps) else math.inf
+        # A request that has not reached its node by the last replayed step is treated as not yet sent.
+        self._stepped = {step.what[1] for step in self._steps if step.kind == REQUEST}
+        later = {step.what[1] for step in self._steps[self._until :] if step.kind == REQUEST}
+        moments: list[tuple[float, int, Callable[[], object]]] = [
+            (self._time_of(one), -1, partial(self._replay_event, one)) for one in self.played.happened
+        ]
+        for index, request in enumerate(self.played.asked):
+            if index not in later:
+                moments.append((request.invoked_s, request.invoked, partial(self._invoke, index, request)))
+                if request.returned_s is not None and request.returned is not None:
+                    moments.append((request.returned_s, request.returned, partial(self._return, index, request)))
+        # In a simulation, a client may get a reply and send its next request at the same time, so order by sequence
+        # too.
+        moments = sorted((one for one in moments if one[0] < until_s), key=itemgetter(0, 1))
+        steps: list[tuple[float, int, Callable[[], object]]] = [
+            (step.time_s, 0, partial(self._replay_step, step)) for step in self._steps[: self._until]
+        ]
+        for time_s, _, happen in heapq.merge(steps, moments, key=itemgetter(0)):
+            await asyncio.sleep(max(time_s - self.sim.now, MOMENT_S))
+            if self._is_broken():
+                return
+            happen()
+        await asyncio.sleep(MOMENT_S)
+        if self._is_broken():
+            return
+        for name, why in self.played.ended.items() if self._until >= len(self._steps) else ():
+            self._terminate(name, ProcessState.KILLED if "killed" in why else ProcessState.CRASHED)
+
+    async def _put_on_disks(self) -> None:
+        """Write the nodes' saved values to their simulated disks, so that a search from here can restart the nodes."""
+        for name, data in self._disks.items():
+            if data is not None:
+                saved = SavedValue(self.sim.node(name).disk)
+                saved.open()
+                await saved.write(data)
+
+    def _time_of(self, event: ExternalEvent) -> float:
+        """Return the time at which to replay an external event.
+
+        A kill is recorded when it is requested, but the node may run a few more steps before it dies. The kill is
+        therefore replayed after those steps.
+        """
+        if event.kind != "fault" or event.data["fault"] not in _ENDING:
+            return event.time_s
+        node, last_s = event.data["arguments"].get("node"), event.time_s
+        for step in self._steps[bisect_right(self._steps, event.time_s, key=attrgetter("time_s")) :]:
+            if step.node == node:
+                if step.kind == BEGUN:
+                    break
+                last_s = step.time_s
+        return last_s + MOMENT_S / 2
+
+    def _terminate(self, name: str, life: ProcessState) -> None:
+        if self._places[name].life.alive:
+            self._kill_node(name)
+            self._places[name].life = life
+            self._open = {number: one for number, one in self._open.items() if one[0] != name}
+
+    # inputs of the nodes
+
+    def _replay_step(self, step: RecordedStep) -> None:
+        self._step = step
+        self.reads.left = deque(step.did[1])
+        name, fields = step.node, step.what
+        slot = self._places[name]
+        self.taken += 1
+        if step.kind in (BEGUN, COPY):
+            self._terminate(name, ProcessState.KILLED)
+            self.begun[name] = step
+            self._disks[name] = fields[2]
+            self._power_on(slot)
+            return
+        driver = cast(_ReplayDriver | None, slot.driver)
+        if driver is None or driver.core.failed:
+            if slot.life is ProcessState.CRASHED and step.kind not in (MESSAGE, REQUEST):
+                return  # a failed process takes a moment to exit, and may still have logged this
+            raise self._end(f"{name} has ended")
+        match step.kind:
+            case 1:  # MESSAGE
+                sent = self._message(name, *fields)
+                self._post(name, driver.on_message, fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s,
+                           sent.label, sent.data)  # fmt: skip
+            case 2:  # TIMER
+                timers = {key_of_timer(timer): timer for timer, _ in driver.timers_left()}
+                if fields[0] not in timers:
+                    raise self._end(f"{name} has no timer {timer_of(fields[0])!r}")
+                self._post(name, driver.fire, timers[fields[0]])
+            case 3:  # REQUEST
+                _, request_index, kind, args = fields
+                operation = self._operations[request_index].id if request_index in self._operations else -1
+                # renumber, because each recorded node numbered its requests separately
+                self._last_request = number = self._last_request + 1
+                self._open[number] = name, request_index
+                self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
+            case 4:  # SAVED
+                if driver.saving is None:
+                    raise self._end(f"{name} saves nothing")
+                self._disks[name], driver.saving = driver.saving, None
+                self._post(name, driver.wrote, len(self._disks[name] or b""))
+            case _:
+                self._replay_rare_step(step, driver)
+
+    def _replay_rare_step(self, step: RecordedStep, driver: Driver) -> None:
+        name, what = step.node, step.what
+        match step.kind:
+            case 5:  # MET
+                self._post(name, driver.meet, tuple(what[0]))
+            case 6:  # REFUSED
+                self._post(name, self.refusing[name], what[0])
+            case 9:  # ENDED
+                raise self._end(f"the notes of {name} end here: {what[0]}")
+            case _:
+                raise BadRequest(f"the recording has a step of kind {step.kind}, which this release does not know")
+
+    def resume(self, name: str, core: Core, copied: list[Any]) -> list[Action]:
+        """Restore a node from a checkpoint, and return the actions that set its timers again."""
+        app, writing, waiting, timers, sent, requests = copied
+        driver = cast(_ReplayDriver, self._places[name].driver)
+        numbers: dict[int, int] = {}
+
+        def number_of(number: int) -> int:
+            if number not in numbers:
+                self._last_request = numbers[number] = self._last_request + 1
+                if number in requests and requests[number][0] in self._operations:
+                    self._open[numbers[number]] = name, requests[number][0]
+            return numbers[number]
+
+        core.resume(
+            lambda cls: restore_app(app, core, ModuleVariables(cls), number_of), writing,
+            [_ACTIONS[kind](*(map(number_of, parts[:1]) if kind == "Reply" else parts[:1]), *parts[1:])
+             for kind, *parts in waiting],
+        )  # fmt: skip
+        driver.saving = core.saved if writing else None
+        driver.go_on(sent, {number_of(number): tuple(request) for number, request in requests.items()})
+        return [SetTimer(timer_of(key), left_s) for key, left_s in timers]
+
+    def _message(self, to: str, sender: str, number: int, data: bytes) -> _HeldMessage:
+        """Return the message to deliver at a recorded step: the one that its sender has sent in this replay."""
+        known = [sent for sent in self.sent.get((sender, number), ()) if sent.to == to]
+        for sent in reversed(known):
+            if sent.data == data:
+                sent.arrived = True
+                return sent
+        if not known and (sender not in self.begun or sender in self._truncated):
+            return _HeldMessage(to, number, 0, self.sim.now, label_of(unpack(data)), data)
+        if not known:
+            raise self._end(f'{sender} does not send "{text_of(unpack(data))}" to {to}')
+        if (sender, number) in self._altered:
+            unpack(data)
+            return replace(known[-1], data=data)
+        return known[-1]
+
+    def follow(self, name: str, core: Core) -> None:
+        """Wrap a core's event methods so that the actions of each callback are compared with the recording."""
+        self.refusing[name] = core.refuse
+        wrappers: dict[str, Any] = {"refuse": lambda why: None}
+        for event in ("start", "message", "timer", "request", "written"):
+            wrappers[event] = partial(self._call, name, core, getattr(core, event))
+        vars(core).update(wrappers)
+
+    def _call(self, name: str, core: Core, function: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        actions = function(*args)
+        step = self._step
+        if (
+            self.parted is None
+            and step is not None
+            and step.kind != COPY
+            and checksum_actions(actions, core) != step.did[0]
+        ):
+            if step.did[0] == 0 and self._is_last(step):
+                return []  # the node was killed during this callback, before any of its actions took effect
+            self.parted = Divergence(self.taken, name, f"{name} answers differently at step {self.taken}: {step}")
+        return actions
+
+    def _is_last(self, step: RecordedStep) -> bool:
+        """Return whether ``step`` is the last recorded step of its node's incarnation."""
+        following = next((later for later in self._steps[self.taken :] if later.node == step.node), None)
+        return following is None or following.kind == BEGUN
+
+    def _end(self, why: str) -> _ReplayEnded:
+        """Record that the current step cannot be executed, and return the exception that ends the replay."""
+        if self.parted is None:
+            self.parted = Divergence(self.taken, self._step.node if self._step else "", why)
+        self.taken -= 1
+        return _ReplayEnded()
+
+    def _is_broken(self) -> bool:
+        if self._always is not None and not self.wrong:
+            self.wrong = evaluate_invariant(self._always, self.running_apps())
+        return bool(self.wrong)
+
+    # the interface for a search that starts from this state
+
+    @property
+    def asked(self) -> int:
+        return self._last_request
+
+    def open_requests(self) -> dict[int, int]:
+        return {number: self._operations[index].id for number, (_, index) in self._open.items()}
+
+    def under_way(self) -> list[tuple[str, str, str, bytes]]:
+        """Return the undelivered messages that arrive later in the recording. The other undelivered ones were lost."""
+        later = {(step.what[0], step.what[1], step.node) for step in self._steps[self.taken :] if step.kind == MESSAGE}
+        return [
+            (sender, sent.to, sent.label, sent.data)
+            for (sender, number), messages in self.sent.items()
+            for sent in messages
+            if not sent.arrived and (sender, number, sent.to) in later
+        ]
+
+    # the client history
+
+    def _invoke(self, index: int, asked: RecordedRequest) -> None:
+        argument = {"node": asked.node, "args": unpack(asked.args)}
+        self._operations[index] = self.history.invoke(asked.process, asked.kind, None, argument)
+
+    def answered(self, request: int, ok: bool, data: bytes) -> None:
+        """Store a node's reply to a request until the time at which the client received it in the recording."""
+        if (pending := self._open.pop(request, None)) is not None:
+            self._answers[pending[1]] = ok, data
+
+    def _return(self, index: int, asked: RecordedRequest) -> None:
+        """Complete an operation in the client history with the node's reply, or with its recorded failure."""
+        operation = self._operations[index]
+        answer = self._answers.get(index)
+        if asked.outcome == "ok":
+            if index not in self._stepped:  # the request is older than the node's input log
+                self.history.ok(operation, unpack(asked.result))
+            elif answer is not None and answer[0]:
+                self.history.ok(operation, unpack(answer[1]))
+            elif answer is not None:
+                self.history.fail(operation, str(unpack(answer[1])))
+        elif asked.outcome == "fail":
+            self.history.fail(operation, asked.error)
+        else:
+            self.history.info(operation, asked.error)
+
+    # external events
+
+    def _replay_event(self, event: ExternalEvent) -> None:
+        data = dict(event.data)
+        if event.kind == "fault":
+            self._publish_fault(data["fault"], data["arguments"])
+            start_step = self.begun.get(data["arguments"].get("node"))
+            # In a simulation, a node may be killed and restarted at the same time; do not kill the new incarnation.
+            if data["fault"] in _ENDING and start_step is not None and start_step.time_s < event.time_s:
+                self._terminate(start_step.node, ProcessState.KILLED)
+            return
+        cause = data.pop("cause", None)
+        if (node := self.sim.nodes.get(event.node)) is not None:
+            node.env.events.publish(event.kind, cause=tuple(cause) if cause else None, **data)
+
+
+_ACTIONS: Final[dict[str, Any]] = {kind.__name__: kind for kind in (Send, Reply, Deliver, Write)}
+_ENDING: Final = ("kill", "power_cut", "lose_disk")

@@ -1,0 +1,108 @@
+"""Converts a counterexample into a schedule of timed requests and faults, for simulations and the labs' "break it".
+
+A schedule cannot choose which message arrives next, but it can set the latency of a link. Before each step, every link
+on which the step sends gets a delay that makes the message arrive when the counterexample needs it. The search has no
+durations, whereas a simulation has real timers, so a schedule is accepted only if simulating it reproduces the
+violation.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from gostore.check.answer import check as check_run
+from gostore.core.errors import GoStoreError
+from gostore.explore.counterexample_token import Token, Walk, budget_of
+from gostore.explore.model.global_state import Step
+from gostore.explore.model.monitors import Delivered
+from gostore.explore.search.base import Invariant
+from gostore.explore.search_config import Setup
+from gostore.faults.schedule import STEPS_MAX
+from gostore.sim import simulate
+from gostore.usercode.failures import collecting
+
+STEP_S: Final = 0.1
+"""The time between two steps of a schedule. A message without an injected delay takes a hundredth of this."""
+
+SEED: Final = 1
+
+Steps = list[tuple[Any, ...]]
+
+
+def schedule_of(token: Token, found: Setup, always: Invariant | None) -> Steps | None:
+    """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot."""
+    if found.peek is not None or any(kind == "timer" or cut for kind, _, _, cut in token.steps):
+        return None
+    steps = _build_schedule(token, found)
+    return steps if len(steps) <= STEPS_MAX and _reproduces(steps, found, always) else None
+
+
+def _build_schedule(token: Token, config: Setup) -> Steps:
+    names = config.names
+    walk = Walk(config.rules(token.network, budget_of(token.steps), token.answers))
+    last = len(token.steps)
+    arrives: dict[tuple[int, int], list[int]] = {}
+    """Maps a message, as (sender, index among its messages), to the numbers of the steps in which it arrives."""
+    for number, (kind, _, what, _) in enumerate(token.steps, 1):
+        if kind in ("message", "double"):
+            arrives.setdefault((what[0], what[1]), []).append(number)
+    schedule: Steps = []
+    active: dict[tuple[int, str], tuple[int, bool]] = {}
+    """Maps each link to its current delay, counted in steps, and whether it duplicates messages."""
+    for number, step in enumerate(walk.along(map(walk.step_of, token.steps)), 1):
+        node = step.node
+        outcome = walk.rules.outcome(walk.world, step)
+        wanted: dict[tuple[int, str], tuple[int, bool]] = {}
+        for index, message in enumerate(outcome.sent, len(walk.sent[node])):
+            when = arrives.get((node, index), [])
+            to = names[walk.rules.nodes.messages[message].to]
+            until = when[0] if when else last + 2  # a message that is never delivered arrives after the end
+            wanted.setdefault((node, to), (until - number, len(when) > 1))
+        at_s = round(number * STEP_S, 3)
+        before_s = round(at_s - STEP_S / 2, 3)
+        if any(active.get(link, want) != want for link, want in wanted.items()):
+            schedule.append((before_s, "heal"))
+            active = {}
+        for (_, to), (steps, twice) in wanted.items():
+            if (node, to) not in active:
+                link = {"source": names[node], "target": to}
+                schedule.append((before_s, "delay", round(steps * STEP_S, 3), link))
+                if twice:
+                    schedule.append((before_s, "duplicate", 1.0, link))
+        active |= wanted
+        schedule += [(at_s, *happens) for happens in _entries_for(token, walk, step)]
+    return schedule
+
+
+def _entries_for(token: Token, walk: Walk, step: Step) -> Steps:
+    """Return the schedule entries, without times, for a step's client request, crash or restart."""
+    kind, node, what, _ = step
+    rules, world, name = walk.rules, walk.world, walk.rules.nodes.names[node]
+    if kind == "request":
+        ask = token.asks[what][rules.clients.fronts[world.clients].at[what] // 2]
+        return [("ask", name, ask.kind, *ask.args)]
+    cut: Steps = [("power_cut", name)] if rules.nodes.states[world.nodes[node]].app >= 0 else []
+    return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
+
+
+def _reproduces(schedule: Steps, config: Setup, always: Invariant | None) -> bool:
+    """Return whether simulating ``schedule`` violates the same check or invariant as the counterexample."""
+    programs: Any = dict(zip(config.names, config.programs, strict=True))
+    others = {name: program for name, program in programs.items() if program is not programs["n1"]}
+    with (
+        collecting(),  # do not report node failures here; the search has already reported them
+        simulate(len(programs), protocol=programs["n1"], others=others, channels=config.channels, seed=SEED) as cluster,
+    ):
+        if always is not None:
+            cluster.always(always)
+        try:
+            cluster.run(cluster.perform(schedule))
+        except (AssertionError, BaseExceptionGroup):
+            return always is not None
+        except GoStoreError:
+            return False
+        if cluster.failures:
+            return True
+        if isinstance(config.check, Delivered):
+            return bool(config.check(cluster.deliveries))
+        return config.check is not None and check_run(cluster, config.check).verdict == "not"

@@ -1,0 +1,69 @@
+"""Decides, after a search without duplicates, whether duplicated messages could change a protocol's behaviour.
+
+In most protocols they cannot: a reply is counted once, and a repeated query gets the same reply again. A second search
+with duplicates is then unnecessary, because it would give the same result.
+
+For each node state, the memoized transitions determine which messages may have arrived earlier, and which messages the
+node has certainly sent by then. Suppose that each of the former leaves the state unchanged and causes only messages
+among the latter. Then the first duplicate delivery in an execution can be removed without affecting the rest and, by
+induction, so can all of them.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+from typing import Final
+
+from gostore.explore.model.global_state import Rules
+from gostore.explore.model.transitions import Event
+from gostore.explore.search.base import is_externally_visible
+
+_ALL: Final = -1
+
+
+def is_duplicate_independent(rules: Rules) -> bool:
+    """Return whether delivering any message a second time would have no new effect.
+
+    ``rules`` must belong to a completed search of the network in which each message arrives at most once.
+    """
+    nodes = rules.nodes
+    after: dict[int, list[tuple[int, int, int]]] = defaultdict(list)
+    for state, event, outcome in nodes.callbacks_run():
+        arrived = 1 << event.what if event.kind == "message" else 0
+        for variant in (outcome, *outcome.cuts):
+            after[state].append((variant.state, arrived, _bits_of(variant.sent)))
+    # State -> message -> the messages that the node has certainly sent if that one has arrived. 0 means no message.
+    sent: dict[int, dict[int, int]] = {state: {0: 0} for state in rules.first().nodes}
+    waiting, is_waiting = list(sent), set(sent)
+    while waiting:
+        state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
+        is_waiting.remove(state)
+        before = sent[state]
+        for following, arrived, sends in after[state]:
+            by_message = sent.setdefault(following, {})
+            grown = False
+            for message, known in [*before.items(), (arrived, before[0])]:
+                certain = by_message.get(message, _ALL) & (known | sends)
+                if by_message.get(message) != certain:
+                    by_message[message] = certain
+                    grown = True
+            if grown and following not in is_waiting:
+                heapq.heappush(waiting, following)
+                is_waiting.add(following)
+    for state, by_message in sent.items():
+        if nodes.states[state].app < 0:
+            continue
+        for bit, known in by_message.items():
+            if bit:
+                outcome = nodes.after(state, Event("message", bit.bit_length() - 1))
+                if outcome.state != state or is_externally_visible(outcome) or _bits_of(outcome.sent) & ~known:
+                    return False
+    return True
+
+
+def _bits_of(messages: tuple[int, ...]) -> int:
+    mask = 0
+    for message in messages:
+        mask |= 1 << message
+    return mask

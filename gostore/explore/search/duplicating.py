@@ -1,0 +1,181 @@
+"""The search for the ``growing`` network model, in which a sent message may be delivered any number of times.
+
+In this model the set of messages only grows. If a node responds to a message without changing its state, that delivery
+can be applied eagerly: the state with the response in flight subsumes the state without it. For a typical protocol,
+this removes most of the state space.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from gostore.explore.model.global_state import Step, bits
+from gostore.explore.model.transitions import Event
+from gostore.explore.search.base import COVERS_MAX, NODE_BITS, Search, _NodeMoves, is_externally_visible
+
+
+class DuplicatingSearch(Search):
+    """A :class:`Search` for a network that duplicates messages freely. It applies stateless responses eagerly."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        self._original_masks: dict[int, int] = {}
+        """Maps the index of a state to its original mask, if eager deliveries have added messages to it."""
+        super().__init__(*args, **options)
+
+    def _expand(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
+        """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
+        keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
+        low, top, inbox = (1 << NODE_BITS) - 1, self._top, self._inbox
+        shifts = [(node, node * NODE_BITS) for node in range(self.rules.count)]
+        nodes_only = (1 << top) - 1
+        judged = self._judged if self._always is not None else None
+        can_ask, told = self.rules.clients.can_ask, self._told
+        position = self._position
+        while position < len(waiting) and len(keys) < end and self.failure is None:
+            index = waiting[position]
+            position += 1
+            key, mask = keys[index], masks[index]
+            known_masks = seen[key]
+            if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
+                continue  # subsumed by a state that was found later
+            node_states = [
+                states.get(key >> shift & low) or self._prepare_state(key >> shift & low, node)
+                for node, shift in shifts
+            ]
+            before, responded = -1, 0
+            while mask != before:
+                before = mask
+                for state in node_states:
+                    if mask & inbox[state.node] & ~state.known:
+                        self._learn(state, mask)
+                    if echoing := mask & state.echoing:
+                        sent = state.echoes.get(echoing)
+                        if sent is None:
+                            sent = self._echo(state, echoing)
+                        if mask | sent != mask:
+                            mask |= sent
+                            responded |= 1 << state.node
+            if mask != masks[index] and not self._grow(key, mask, index):
+                continue
+            last, before, told_before = self._latest(index, key)
+            quiet = True
+            for state in node_states:
+                left = mask & state.moving
+                if left:
+                    quiet = False
+                    if state.node < last and not responded >> state.node & 1:
+                        # Not if the node has just responded eagerly: after its next step it might not have done so.
+                        left &= ~(before & ~state.telling) if told_before else ~before
+                if left:
+                    moves, costly = state.moves.get(left) or self._moves(state.number, state, left)
+                    for added, sent, outcomes, _, _, _ in moves:
+                        now = mask | sent
+                        after = key + added
+                        if outcomes:
+                            change = told.get((key >> top, outcomes))
+                            if change is None:
+                                change = self._update_clients(key, state.node, outcomes, False, index)
+                                if change is None:
+                                    break
+                            after += change
+                        known_masks = seen.get(after)
+                        if known_masks is None:
+                            seen[after] = now
+                        elif known_masks.__class__ is int:
+                            if now | known_masks == known_masks:
+                                continue
+                            seen[after] = now if now | known_masks == now else [known_masks, now]
+                        elif known_masks.__class__ is set:
+                            if now in known_masks:
+                                continue
+                            known_masks.add(now)
+                        else:
+                            for other in known_masks:
+                                if now | other == other:
+                                    break
+                            else:
+                                known_masks[:] = [other for other in known_masks if now | other != now]
+                                known_masks.append(now)
+                                other = -1
+                                if len(known_masks) > COVERS_MAX:
+                                    seen[after] = set(known_masks)
+                            if other != -1:
+                                continue
+                        waiting.append(len(keys))
+                        keys.append(after)
+                        masks.append(now)
+                        parents.append(index)
+                        if judged is not None and after & nodes_only not in judged and self._judge(after):
+                            break
+                    if costly:
+                        self._apply_budgeted(key, mask, index, state.node, costly)
+                if state.others:
+                    self._apply_budgeted(key, mask, index, state.node, state.others)
+                quiet = quiet and not state.waits
+            front = key >> top
+            for client in can_ask(front):
+                quiet = False
+                self._ask(key, mask, index, front, client)
+            if quiet and self.failure is None and mask & self._crashes == self._crashes:
+                violation = self.rules.clients.at_end(front)
+                if violation:
+                    self._fail(violation, "waits", index)
+        self._position = position
+
+    def _learn(self, state: _NodeMoves, mask: int) -> None:
+        """Classify the new messages in ``mask`` by their effect in this node state: moving, echoing or none."""
+        new = mask & self._inbox[state.node] & ~state.known
+        state.known |= new
+        for position in bits(new):
+            bit = 1 << position
+            outcome = self._outcome(state.number, Event("message", position - self._head))
+            if outcome.state != state.number or is_externally_visible(outcome) or (outcome.cuts and self._crashes):
+                state.moving |= bit
+                if is_externally_visible(outcome):
+                    state.telling |= bit
+            elif outcome.sent:
+                state.echoing |= bit
+
+    def _echo(self, state: _NodeMoves, echoing: int) -> int:
+        """Compute and cache the set of messages that a node sends in response to the messages ``echoing``."""
+        sent = 0
+        for position in bits(echoing):
+            sent |= self._sent(self._outcome(state.number, Event("message", position - self._head)))
+        state.echoes[echoing] = sent
+        return sent
+
+    def _grow(self, key: int, mask: int, index: int) -> bool:
+        """Replace the mask of the state ``index`` with a larger one. Return False if another state subsumes it."""
+        old_mask, known_masks = self._masks[index], self._seen[key]
+        if isinstance(known_masks, set):
+            if mask in known_masks:
+                return False
+            known_masks.add(mask)
+            self._original_masks[index], self._masks[index] = old_mask, mask
+            return True
+        others = [other for other in known_masks if other != old_mask] if isinstance(known_masks, list) else []
+        if any(mask | other == other for other in others):
+            self._seen[key] = others if len(others) > 1 else others[0]
+            return False
+        others = [*(other for other in others if mask | other != mask), mask]
+        self._seen[key] = others if len(others) > 1 else mask
+        self._original_masks[index], self._masks[index] = old_mask, mask
+        return True
+
+    # paths
+
+    def _found_as(self, index: int) -> tuple[int, int]:
+        return self._keys[index], self._original_masks.get(index, self._masks[index])
+
+    def _echoes(self, index: int) -> list[Step]:
+        steps: list[Step] = []
+        (key, mask), wanted = self._found_as(index), self._masks[index]
+        while mask != wanted:
+            for node in range(self.rules.count):
+                state = self._states[key >> node * NODE_BITS & (1 << NODE_BITS) - 1]
+                for position in bits(mask & state.echoing):
+                    sent = self._sent(self._outcome(state.number, Event("message", position - self._head)))
+                    if mask | sent != mask:
+                        mask |= sent
+                        steps.append(Step("message", node, position - self._head))
+        return steps

@@ -1,0 +1,167 @@
+"""The validated configuration of a search (classes, clients and property), from which its rules are built."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from gostore.core.errors import BadRequest, ConfigError
+from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory
+from gostore.explore.model.global_state import PEEK, Budget, Rules
+from gostore.explore.model.monitors import Check, PlannedRequest, make_monitor
+from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
+from gostore.explore.model.user_objects import NODES_MAX, HiddenStateFound
+from gostore.explore.start_state import earlier_requests, summarize_initial_history
+from gostore.protocol import prepare, programs
+from gostore.protocol.program import Runnable
+from gostore.protocol.values import pack, unpack
+
+if TYPE_CHECKING:
+    from gostore.sim.protocols import SimProtocolCluster
+
+PARTS_MAX: Final = 100
+"""The maximum number of times that a search restarts to track another global variable or class attribute."""
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Setup:
+    """The configuration of a search: the nodes, their classes, the clients and the property to check.
+
+    ``programs`` holds the class of each node, and ``asks`` the requests of each client.
+    """
+
+    names: tuple[str, ...]
+    programs: tuple[Runnable, ...]
+    channels: str
+    asks: tuple[tuple[PlannedRequest, ...], ...]
+    check: Check | None
+    peek: str | None = None
+    start: SimProtocolCluster | None = None
+    parts: TrackedStateParts = field(default_factory=TrackedStateParts)
+
+    def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
+        """Build new transition rules for a network model, a budget and a kind of random sequence (``answers``).
+
+        The rules may raise :class:`HiddenStateFound`, so use them within :meth:`settled`.
+        """
+        numbered = {
+            client * REQUESTS_MAX + position: ask
+            for client, asks in enumerate(self.asks)
+            for position, ask in enumerate(asks)
+        }
+        names = list(self.names)
+        requests = {number: (ask.kind, ask.args) for number, ask in numbered.items()}
+        if self.start is None:
+            judge = make_monitor(self.check, numbered, names)
+            before = InitialHistory(judge.first)
+        else:
+            others = len(self.asks) * REQUESTS_MAX
+            judge = make_monitor(self.check, numbered | earlier_requests(self.start, names, others), names)
+            before = summarize_initial_history(judge, self.start, names, others)
+        if self.peek is not None:
+            requests[PEEK] = self.peek, ()
+        nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers)
+        clients = Clients([list(asks) for asks in self.asks], judge, before)
+        return Rules(nodes, clients, network, budget, self.peek, self.start)
+
+    def settled(self, work: Callable[[], T]) -> T:
+        """Call ``work`` and return its result, restarting it whenever :class:`HiddenStateFound` reveals more state to
+        track.
+        """
+        for _ in range(PARTS_MAX):
+            try:
+                return work()
+            except HiddenStateFound as error:
+                self.parts.add(error)
+        raise BadRequest(f"more than {PARTS_MAX} global variables change: keep them in the class")
+
+
+def setup(
+    protocol: Any,
+    nodes: int,
+    *,
+    ask: Mapping[str, Sequence[Any]] | None,
+    check: Check | None,
+    others: Mapping[str, Any] | None,
+    channels: str,
+    peek: str | None = None,
+    start: SimProtocolCluster | None = None,
+) -> Setup:
+    """Validate the arguments of a search and return its :class:`Setup`.
+
+    Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
+    """
+    if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
+        raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
+    names = tuple(f"n{number}" for number in range(1, nodes + 1))
+    program, overrides = prepare(protocol), programs(others, channels)
+    requests = parse_client_requests(ask, names)
+    if start is not None:
+        check_start(start, names, {name: overrides.get(name, program) for name in names}, channels)
+        # Reserve the request numbers that the simulation has used, by adding clients without requests.
+        requests = ((),) * (start.asked // REQUESTS_MAX + 1) + requests
+    if unknown := [node for node in overrides if node not in names]:
+        raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(names)}")
+    config = Setup(names, tuple(overrides.get(name, program) for name in names), channels, requests, check, peek, start)
+    config.settled(lambda: config.rules("growing", Budget()))
+    return config
+
+
+def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping[str, Runnable], channels: str) -> None:
+    """Raise :class:`ConfigError` unless ``start`` is a simulation with the same nodes, classes and channels."""
+    if getattr(start, "world", "") != "simulation" or not hasattr(start, "drivers"):
+        raise ConfigError("start: expected a simulated cluster, gs.simulate(3, protocol=...)")
+    if tuple(start.nodes) != names:
+        raise ConfigError(
+            f"start has the nodes {', '.join(start.nodes)}, but the search is for {', '.join(names)}; "
+            "use the same nodes in both"
+        )
+    if absent := [name for name in names if name not in start.sim.nodes]:
+        raise ConfigError(
+            f"start: {absent[0]} has not started at that moment, or its inputs were not recorded; use a later moment"
+        )
+    if start.channels != channels:
+        raise ConfigError(
+            f"start has channels={start.channels!r}, but the search has {channels!r}; use the same in both"
+        )
+    for name, program in start.programs().items():
+        if program.source.source != used[name].source.source:
+            raise ConfigError(
+                f"start runs another {program.name} on {name} than the search; use the same class in both"
+            )
+
+
+def parse_client_requests(
+    ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]
+) -> tuple[tuple[PlannedRequest, ...], ...]:
+    """Parse an ``ask`` argument, such as ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``, into requests by client."""
+    if ask is None:
+        return ()
+    if not isinstance(ask, Mapping):
+        raise ConfigError(f"ask = {ask!r:.100}: expected node -> requests, e.g. {{'n1': ['enter', 'leave']}}")
+    clients = []
+    for client, requests in ask.items():
+        node = str(client).partition("/")[0]
+        if node not in names:
+            raise ConfigError(f"ask: there is no node {node!r}; there are {', '.join(names)}")
+        if isinstance(requests, str) or not isinstance(requests, Sequence) or len(requests) > REQUESTS_MAX:
+            raise ConfigError(
+                f"ask[{client!r}] = {requests!r:.100}: expected a list of at most {REQUESTS_MAX} requests"
+            )
+        clients.append(tuple(_ask(str(client), names.index(node), request) for request in requests))
+    return tuple(clients)
+
+
+def _ask(client: str, node: int, request: Any) -> PlannedRequest:
+    kind, *args = (request,) if isinstance(request, str) else request if isinstance(request, list | tuple) else (None,)
+    if not isinstance(kind, str):
+        raise ConfigError(
+            f"ask[{client!r}]: {request!r:.100} is not a request; write 'enter', or ('add', 5) with arguments"
+        )
+    try:
+        return PlannedRequest(client, node, kind, tuple(unpack(pack(list(args)))))
+    except (TypeError, ValueError) as error:
+        raise BadRequest(f"ask[{client!r}]: {kind}: {error}") from None

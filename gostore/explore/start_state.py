@@ -1,0 +1,82 @@
+"""Carries the client history of a running simulation over to a search that starts from its current state."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from copy import copy
+from typing import TYPE_CHECKING
+
+from gostore.check.history import History, Operation, Outcome
+from gostore.core.errors import ConfigError
+from gostore.explore.counterexample_token import Walk
+from gostore.explore.model.clients import REQUESTS_MAX, InitialHistory
+from gostore.explore.model.global_state import Rules, Step
+from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
+from gostore.protocol.values import pack, unpack
+
+if TYPE_CHECKING:
+    from gostore.sim.protocols import SimProtocolCluster
+
+
+def earlier_requests(cluster: SimProtocolCluster, names: Sequence[str], first: int) -> dict[int, PlannedRequest]:
+    """Return the requests that the simulation's clients have sent so far, numbered from ``first``."""
+    return {
+        first + operation.id: PlannedRequest(
+            str(operation.process), names.index(operation.argument["node"]), operation.kind,
+            tuple(operation.argument["args"]),
+        )
+        for operation in cluster.history
+    }  # fmt: skip
+
+
+def summarize_initial_history(
+    judge: PropertyMonitor, cluster: SimProtocolCluster, names: Sequence[str], first: int
+) -> InitialHistory:
+    """Run the simulation's history through the monitor ``judge``; return its state and the pending requests.
+
+    Raises :class:`ConfigError` if the history already violates the property.
+    """
+    known, waiting = judge.first, []
+    for operation, begins in cluster.history.moments():
+        number = first + operation.id
+        if begins:
+            waiting.append(number)
+        if begins or operation.outcome is Outcome.INFO:
+            continue
+        known = judge.replied(known, number, operation.outcome is Outcome.OK, pack(operation.result), tuple(waiting))
+        waiting.remove(number)
+        if isinstance(known, Rejection):
+            raise ConfigError("start: the answers of this simulation are wrong already; look at them with gs.check")
+    for delivery in cluster.deliveries:
+        known = judge.delivered(known, names.index(delivery.node), pack(delivery.value))
+        if isinstance(known, Rejection):
+            raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
+    still_open = {number: first + operation for number, operation in cluster.open_requests().items()}
+    calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
+    waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}
+    return InitialHistory(known, tuple(waiting), still_open, calm and len(cluster.drivers()) == len(names), waits)
+
+
+def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Operation]]:
+    """Return a copy of the simulation's history, and its open operations by the request numbers that nodes use."""
+    history = copy(cluster.history)
+    history.operations = [copy(operation) for operation in cluster.history]
+    return history, {number: history.operations[operation] for number, operation in cluster.open_requests().items()}
+
+
+def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Step]) -> History:
+    """Return the simulation's history, extended by the requests and replies that occur in ``steps``."""
+    history, pending = history_before(cluster)
+    walk, clients = Walk(rules), rules.clients
+    for step in walk.along(steps):
+        front = walk.world.clients
+        if step.kind == "request":
+            number = clients.request(front, step.what)
+            client, node, kind, args = clients.asks[step.what][number % REQUESTS_MAX]
+            argument = {"node": rules.nodes.names[node], "args": list(args)}
+            pending[number] = history.invoke(client, kind, None, argument)
+        outcome = rules.outcome(walk.world, step)
+        for number, ok, data in (outcome.cuts[step.cut - 1] if step.cut else outcome).told.replies:
+            if number in pending:
+                (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data))
+    return history
