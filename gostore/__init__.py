@@ -20,7 +20,6 @@ from gostore.system.tab import IN_TAB  # noqa: E402
 if TYPE_CHECKING:
     from gostore import check, lab
     from gostore.cluster import HashRing
-    from gostore.connected import connect
     from gostore.core.errors import GoStoreError
     from gostore.experiments.replay import replay
     from gostore.experiments.sweeps.compare import compare
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from gostore.programs.program import program
     from gostore.services.user.declare import remote, service
     from gostore.sim import simulate
+    from gostore.testbed.connect import connect
     from gostore.viz import ClusterView, GraphView, predict
     from gostore.workloads.run import workload
 
@@ -80,7 +80,7 @@ _HOMES = {
     "rerun": "gostore.experiments.sweeps.run",
     "compare": "gostore.experiments.sweeps.compare",
     "plot": "gostore.experiments.sweeps.plot",
-    "connect": "gostore.connected",
+    "connect": "gostore.testbed.connect",
     "ClusterView": "gostore.viz",
     "GraphView": "gostore.viz",
     "predict": "gostore.viz",
@@ -93,7 +93,8 @@ _HOMES = {
 
 if IN_TAB:
     _HOMES |= dict.fromkeys(
-        ("classroom", "compare", "connect", "join", "program", "rerun", "sweep", "workload"), "gostore.elsewhere"
+        ("classroom", "compare", "connect", "join", "program", "rerun", "sweep", "workload"),
+        "gostore.system.browser_stubs",
     )
 
 __getattr__, __dir__ = lazy(__name__, _HOMES)

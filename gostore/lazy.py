@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from gostore.compat import old_attribute
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 
 def lazy(

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from gostore.core.errors import NotSupported
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 HOMES: Final = {
     "ClusterView": "gostore.viz.widget",

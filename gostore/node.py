@@ -23,7 +23,7 @@ from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
 from gostore.env import Env
-from gostore.process import StoppableNode, open_real_node, run_forked
+from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.recovery import fence
 from gostore.recovery.copies import refuse_copy
 from gostore.recovery.departure import format_rejoin_advice, mark_left, refuse_removed, set_aside
@@ -233,7 +233,8 @@ class Node(StoppableNode):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a node in a process forked by the zygote and return its exit status; see :func:`gostore.process.run_forked`.
+    """Run a node in a process forked by the zygote and return its exit status; see
+    :func:`gostore.node_process.run_forked`.
 
     ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``.
     """

@@ -20,7 +20,7 @@ from typing import Any
 
 from gostore.bench.cases import Case, case, check_peers
 from gostore.core.errors import NotSupported, Unavailable
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 START_TIMEOUT_S = 120.0
 IDLE_S = 10.0

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.errors import NotSupported, Timeout, Unavailable
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 START_TIMEOUT_S: Final = 60.0
 

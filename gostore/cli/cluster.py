@@ -19,7 +19,7 @@ from gostore.cli.common import at_option, client, command, print_json, report, s
 from gostore.client.newest import newest_reporter
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 LOOK_S: Final = 0.5
 """The interval at which ``gostore up`` checks for crashed nodes, in seconds."""

@@ -164,7 +164,7 @@ def client(at: str, job: Callable[[Any], Coroutine[Any, Any, Any]]) -> Any:
 
     If the job times out or the cluster is unavailable, the cluster's health problems are added to the error.
     """
-    from gostore.connected import connect_at
+    from gostore.testbed.connect import connect_at
 
     async def go() -> Any:
         async with connect_at(at) as connection:

@@ -14,7 +14,7 @@ import click
 
 from gostore.cli.common import FILE, FOLDER, INPUT_FILE, INTERRUPTED, command, print_json, say, seed_option, wants_json
 from gostore.core.errors import BadRequest, NotSupported
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 NAMES_MAX: Final = 10
 """The maximum number of ungraded files that the warning lists by name."""

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from gostore.cli.common import FOLDER, command, report
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 
 @click.command()

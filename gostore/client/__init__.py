@@ -33,13 +33,13 @@ __all__ = [
 
 _HOMES = {
     "AdminHandle": "gostore.client.remote",
-    "Client": "gostore.connected",
+    "Client": "gostore.testbed.connect",
     "DbHandle": "gostore.client.objects",
     "FsHandle": "gostore.client.files",
     "TransactionHandle": "gostore.client.objects",
     "Watch": "gostore.client.watch",
-    "connect": "gostore.connected",
-    "connect_at": "gostore.connected",
+    "connect": "gostore.testbed.connect",
+    "connect_at": "gostore.testbed.connect",
     "policy_source": "gostore.usercode.live",
     "read_connection": "gostore.client.target",
 }

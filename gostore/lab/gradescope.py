@@ -19,12 +19,12 @@ from typing import Any, Final
 
 import gostore
 from gostore.core.errors import BadRequest, NotFound
-from gostore.install import how_to_install
 from gostore.lab.grader import zero_grade
 from gostore.lab.inbox import submissions_in
 from gostore.lab.labs import Lab, load_lab
 from gostore.lab.reports import Row, grade_files, write_gradescope
 from gostore.lab.students import read_secret, seed_of
+from gostore.system.extras import how_to_install
 
 READERS: Final = ("ipython",)
 """The extra packages that the autograder needs to read notebooks with magics."""

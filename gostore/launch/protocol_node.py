@@ -28,7 +28,7 @@ from gostore.core.events import Event, Events, current_cause
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.core.slots import PolicySource
 from gostore.env import Env
-from gostore.process import StoppableNode, open_real_node, run_forked
+from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of
 from gostore.protocol.channels import FifoChannelEndpoint
 from gostore.protocol.driver import SERVICE, Driver
@@ -291,7 +291,7 @@ class ProtocolNode(StoppableNode):
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
     """Run a protocol node in a child of the zygote and return its exit status. See
-    :func:`gostore.process.run_forked`.
+    :func:`gostore.node_process.run_forked`.
     """
     return run_forked(lambda on_ready: _serve(config, sockets, on_ready), ready_fd)
 

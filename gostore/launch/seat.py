@@ -16,7 +16,6 @@ from gostore.client.conditions import Missing, Statuses, silent, successful_stat
 from gostore.client.target import Target
 from gostore.client.thread import client_thread
 from gostore.cluster.anchored import is_anchor
-from gostore.connected import Client
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable
 from gostore.core.twins import sync_twin
@@ -24,6 +23,7 @@ from gostore.launch.classroom import CLUSTER, SETTINGS
 from gostore.launch.invitation import LOOPBACK, JoinCode, redeem_short_code
 from gostore.launch.place import FILES, ClusterDirectory
 from gostore.launch.processes import ProcessCluster
+from gostore.testbed.connect import Client
 
 JOIN_TIMEOUT_S: Final = 120.0
 """The timeout for joining a classroom, in seconds. It allows for a whole class joining at once on one machine."""

@@ -81,7 +81,7 @@ def simulate(
 
     Raises :class:`~gostore.core.errors.ConfigError` and :class:`~gostore.core.errors.PolicyError`.
     """
-    from gostore.nested import refuse_cluster
+    from gostore.usercode.runtime.import_guard import refuse_cluster
 
     refuse_cluster()
     from gostore.config import refuse_misspelled

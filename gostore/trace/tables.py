@@ -9,7 +9,7 @@ from typing import Any, Final
 from gostore.core.errors import NotSupported
 from gostore.core.events import KINDS
 from gostore.core.plain import plain_value
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 from gostore.trace.causality import Causality
 
 COLUMNS: Final = ("stamp", "time_s", "node", "seq", "kind", "category", "id", "cause")

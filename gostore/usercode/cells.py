@@ -7,7 +7,7 @@ import re
 from typing import Any, Final
 
 from gostore.core.errors import NotSupported
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 
 _RUN_HERE: Final = ("time", "capture", "prun")
 """The cell magics that leave the cell's definitions in the notebook's namespace. ``%%timeit`` does not."""

@@ -25,7 +25,7 @@ from enum import EnumType
 from typing import Any, ClassVar
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 from gostore.usercode.collector import TYPE_ALIAS, base_with_arguments, is_local
 from gostore.usercode.compare import CACHED, functions_of, scope_of
 from gostore.usercode.moments import find_clock_reading

@@ -287,7 +287,7 @@ def test_the_first_failure_is_told_before_the_other_checks_run() -> None:
 
 def test_what_needs_a_computer_is_not_told_as_a_failure(small: Lab) -> None:
     (small.folder / "checks.py").write_text("""
-from gostore.elsewhere import OnlyOnAComputer
+from gostore.system.browser_stubs import OnlyOnAComputer
 from gostore.lab import check
 
 @check(points=1, hint="")

@@ -6,9 +6,9 @@ from itertools import chain
 from pathlib import Path
 
 import gostore as gs
-from gostore.elsewhere import OnlyOnAComputer
 from gostore.lab import find_labs, grade, read_submission
 from gostore.lab.mistakes import mistakes_of
+from gostore.system.browser_stubs import OnlyOnAComputer
 
 
 class Turn:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 from gostore.system.pool import LostJob, Worker
 from gostore.usercode.parcel import PickledFunction
 

@@ -31,7 +31,7 @@ from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.records import VERSION, Key, Records, key_of, python_of
 from gostore.experiments.sweeps.runs import NODE_FAILURES
 from gostore.experiments.sweeps.sources import source_of
-from gostore.install import how_to_install
+from gostore.system.extras import how_to_install
 from gostore.system.pool import LostJob, Pool
 from gostore.system.processes import processors
 from gostore.usercode.identity import FORMER_DIGITS, CodeFingerprint
