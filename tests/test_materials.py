@@ -16,7 +16,7 @@ from gostore.core.errors import BadRequest
 from gostore.lab.breaking import game_of
 from gostore.lab.labs import load_lab
 from gostore.lab.mistakes import equal_solution
-from gostore.usercode.written import Cell
+from gostore.usercode.capture.from_text import Cell
 
 ROOT = Path(__file__).parent.parent
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from gostore.client.remote import AdminHandle
     from gostore.client.target import read_connection
     from gostore.client.watch import Watch
-    from gostore.usercode.live import policy_source
+    from gostore.usercode.capture.from_object import policy_source
 
 __all__ = [
     "AdminHandle",
@@ -40,7 +40,7 @@ _HOMES = {
     "Watch": "gostore.client.watch",
     "connect": "gostore.testbed.connect",
     "connect_at": "gostore.testbed.connect",
-    "policy_source": "gostore.usercode.live",
+    "policy_source": "gostore.usercode.capture.from_object",
     "read_connection": "gostore.client.target",
 }
 

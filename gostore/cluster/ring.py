@@ -30,7 +30,7 @@ from gostore.cluster.members import WEIGHT_MAX
 from gostore.core.errors import PolicyError
 from gostore.core.slots import PolicySource, Slot, declare_slot
 from gostore.core.tokens import hash_key, token_of
-from gostore.usercode.failures import describe_failure
+from gostore.usercode.runtime.error_reports import describe_failure
 
 TOKENS: Final = 1 << 64
 """The size of the ring's token space. Tokens range from 0 to ``TOKENS - 1``."""

@@ -2,7 +2,8 @@
 
 A slot is declared by the module that defines its interface and its default; for example, :mod:`gostore.cluster.ring`
 declares ``placement``. A policy arrives as a :class:`PolicySource` (source code and class name) and is compiled by
-:mod:`gostore.usercode.loader`. Callers must ensure that code is accepted only on the authenticated control channel.
+:mod:`gostore.usercode.runtime.loader`. Callers must ensure that code is accepted only on the authenticated control
+channel.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ from gostore.explore.search_config import Setup, setup
 from gostore.explore.start_state import history_after
 from gostore.system.garbage import fewer_collections
 from gostore.system.watched import StatusLine, is_interactive
-from gostore.usercode.bounds import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
+from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
 from gostore.viz.scene import plural
 
 FIRST_WORLDS: Final = 50_000

@@ -19,7 +19,7 @@ from gostore.faults.generators import Allowed, StepwiseFaults
 from gostore.lab.remote import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Core
 from gostore.sim.links import Link
-from gostore.usercode.clocks import Clock
+from gostore.usercode.runtime.virtual_time import Clock
 
 __all__ = ["CLOCKS_S", "LATE", "Adversary", "Allowed", "LateLink", "OtherClocks", "crash_after_vote", "two_stand"]
 

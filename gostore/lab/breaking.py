@@ -31,7 +31,7 @@ from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.subject import ClassSubject, ProtocolSubject, Subject
 from gostore.lab.submissions import Submission, extract_class_source
-from gostore.usercode.written import Cell, source_in_text
+from gostore.usercode.capture.from_text import Cell, source_in_text
 
 FILE: Final = "break_it"
 POINTS: Final = 2

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
 from gostore.lab.graded import NotebookGrade, Table
-from gostore.usercode.live import policy_source
+from gostore.usercode.capture.from_object import policy_source
 from gostore.viz import still
 from gostore.viz.diagram import SpaceTimeWidget
 

@@ -17,7 +17,7 @@ from gostore.lab.remote import ALONE
 from gostore.lab.results import CheckResult, quiet
 from gostore.lab.subject import subject_of
 from gostore.system.watched import StatusLine, is_notebook
-from gostore.usercode.shipped import read
+from gostore.usercode.module_bundle import read
 
 if TYPE_CHECKING:
     from gostore.lab.following import GradeWatcher
@@ -186,7 +186,7 @@ class OpenLab:
 
     def _source(self, cls: type | str) -> PolicySource:
         from gostore.lab.submissions import extract_class_source
-        from gostore.usercode.live import policy_source
+        from gostore.usercode.capture.from_object import policy_source
 
         return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str) else policy_source(cls)
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
-from gostore.usercode.failures import collecting
+from gostore.usercode.runtime.error_reports import collecting
 
 NOT_RUN: Final = "No check has run yet. Mend this first."
 """The hint that every check shows when a submission cannot be graded at all."""

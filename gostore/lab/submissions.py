@@ -23,7 +23,7 @@ from typing import Any, Final
 from gostore.core.encoding import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.slots import PolicySource
-from gostore.usercode.written import Cell, source_in_text
+from gostore.usercode.capture.from_text import Cell, source_in_text
 
 SIZE_BYTES_MAX: Final = 32 << 20
 """The maximum size of a submitted file, in bytes. It is generous because images make notebooks large."""

@@ -37,8 +37,8 @@ from gostore.protocol.values import embed_packed, unpack
 from gostore.recordings.noted import RecordingProtocol
 from gostore.recordings.notes import FOLDER, FileInputLog
 from gostore.services.admin.control import ControlService
-from gostore.usercode.bounds import CALLBACK_CPU_S, data_bytes, node_bytes_max
-from gostore.usercode.clocks import Clock
+from gostore.usercode.runtime.resource_limits import CALLBACK_CPU_S, data_bytes, node_bytes_max
+from gostore.usercode.runtime.virtual_time import Clock
 
 EXIT_FAILED: Final = 65
 """The exit status of a node whose protocol class raised an exception (EX_DATAERR of sysexits.h)."""

@@ -31,8 +31,8 @@ from gostore.programs.threads import NEVER
 from gostore.protocol.node import Action, CancelTimer, Core, Deliver, Failed, Flood, Note, Reply, SetTimer
 from gostore.protocol.program import StartArguments
 from gostore.protocol.values import pack, short, unpack
-from gostore.usercode.clocks import Clock
-from gostore.usercode.steps import StepBudget
+from gostore.usercode.runtime.step_limit import StepBudget
+from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
     from gostore.programs.program import Program

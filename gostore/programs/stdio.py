@@ -29,7 +29,7 @@ from gostore.protocol.driver import Driver
 from gostore.protocol.program import Runnable
 from gostore.protocol.store import begin_incarnation
 from gostore.protocol.values import pack, unpack
-from gostore.usercode.clocks import Clock
+from gostore.usercode.runtime.virtual_time import Clock
 
 EXIT_FAILED: Final = 65
 """Exit status of a node whose class raised an exception (EX_DATAERR of sysexits.h)."""

@@ -27,8 +27,8 @@ def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
     """
     from gostore.core.slots import PolicySource
     from gostore.protocol.program import Program
-    from gostore.usercode.bounds import ResourceLimits
-    from gostore.usercode.live import policy_source
+    from gostore.usercode.capture.from_object import policy_source
+    from gostore.usercode.runtime.resource_limits import ResourceLimits
 
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
         return protocol

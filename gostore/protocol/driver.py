@@ -30,9 +30,9 @@ from gostore.protocol.program import Runnable
 from gostore.protocol.store import SavedValue
 from gostore.protocol.texts import attributes_of, content_of, text_of
 from gostore.protocol.values import pack, short, unpack
-from gostore.usercode.bounds import lift
-from gostore.usercode.clocks import Clock
-from gostore.usercode.failures import failure_facts
+from gostore.usercode.runtime.error_reports import failure_facts
+from gostore.usercode.runtime.resource_limits import lift
+from gostore.usercode.runtime.virtual_time import Clock
 
 SERVICE: Final = "protocol"
 """The value of the ``service`` field in the journal events of a protocol's messages."""

@@ -25,8 +25,8 @@ from typing import Any, Final, NamedTuple
 
 from gostore.core.ports import Rng
 from gostore.protocol.values import pack, short, unpack
-from gostore.usercode.iterators import ENDLESS, EndlessLoop
-from gostore.usercode.steps import StepBudget
+from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
+from gostore.usercode.runtime.step_limit import StepBudget
 
 ACTIONS_MAX: Final = 20_000
 """The maximum number of actions in one callback. A node that exceeds it is flooding its cluster and is terminated."""

@@ -1,7 +1,7 @@
 """Compiles and validates a protocol class once, and loads a fresh copy of it for every start of a node.
 
 Each start gets a separate module, so nodes share neither globals nor class attributes, even within one process.
-:mod:`gostore.usercode.surroundings` defines the environment in which that module runs.
+:mod:`gostore.usercode.runtime.environment` defines the environment in which that module runs.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from gostore.core.ports import Rng
 from gostore.core.slots import PolicySource
 from gostore.protocol.callbacks import CALLBACKS, misspelled
 from gostore.protocol.node import Core
-from gostore.usercode.failures import describe_failure
-from gostore.usercode.loader import Code
-from gostore.usercode.surroundings import ProtocolEnvironment
+from gostore.usercode.runtime.environment import ProtocolEnvironment
+from gostore.usercode.runtime.error_reports import describe_failure
+from gostore.usercode.runtime.loader import Code
 
 
 class StartArguments(TypedDict):

@@ -35,7 +35,7 @@ from gostore.protocol.values import pack, unpack_foreign
 from gostore.recordings.chance import packed_state
 from gostore.recordings.notes import FileInputLog
 from gostore.recordings.states import ModuleVariables, UncopyableState, checkpoint_app
-from gostore.usercode.clocks import Clock
+from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
     from gostore.recordings.remembered import MemoryInputLog

@@ -32,7 +32,7 @@ from gostore.sim.runner import SimRunner
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
 from gostore.testbed.policies import checked_policies
-from gostore.usercode.failures import note_failure
+from gostore.usercode.runtime.error_reports import note_failure
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 2_000

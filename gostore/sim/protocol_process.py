@@ -29,7 +29,7 @@ from gostore.sim.scheduler import EPOCH_S, Scheduler
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.world import SimNode
 from gostore.trace.journal import Journal
-from gostore.usercode.clocks import Clock
+from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
     from gostore.sim.protocols import SimProtocolCluster

@@ -51,9 +51,9 @@ from gostore.sim.world import SimNode, World
 from gostore.testbed.attributes import AttributeRecorder
 from gostore.testbed.protocols import ProtocolCluster, unwrap_reply
 from gostore.testbed.recorded import recording_of
-from gostore.usercode.bounds import ResourceLimits
-from gostore.usercode.failures import leave_to_debugger
-from gostore.usercode.modules import on_shared
+from gostore.usercode.runtime.error_reports import leave_to_debugger
+from gostore.usercode.runtime.module_isolation import on_shared
+from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 NODES_MAX: Final = 10_000
 NOTED_MAX: Final = 100_000

@@ -39,12 +39,12 @@ from typing import TYPE_CHECKING, Any
 from gostore.sim import guard
 from gostore.sim.errors import BreakpointReached, SimulationError
 from gostore.sim.trace import Trace
-from gostore.usercode import clocks
+from gostore.usercode.runtime import virtual_time
 
 if TYPE_CHECKING:
     from gostore.sim.loop import SimLoop
 
-EPOCH_S = clocks.EPOCH_S
+EPOCH_S = virtual_time.EPOCH_S
 
 # Callbacks between two garbage collections of the young generations, and between two full collections. Smaller values
 # use less memory; larger ones are faster. Counting callbacks makes finalizers run at the same point in every run.

@@ -31,9 +31,9 @@ from gostore.sim.loop import Processor, SimLoop, SimTask
 from gostore.sim.net import CLIENT, Host, NetConfig, Network
 from gostore.sim.scheduler import EPOCH_S, Scheduler
 from gostore.sim.trace import Trace
-from gostore.usercode.clocks import Clock
 from gostore.usercode.module_origin import on_first_import
-from gostore.usercode.surroundings import ServiceEnvironment
+from gostore.usercode.runtime.environment import ServiceEnvironment
+from gostore.usercode.runtime.virtual_time import Clock
 
 on_first_import.append(guard.suspended)
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from gostore.core.slots import PolicySource
-from gostore.usercode.live import policy_source
-from gostore.usercode.loader import load_policy
+from gostore.usercode.capture.from_object import policy_source
+from gostore.usercode.runtime.loader import load_policy
 
 SLOT_OWNERS = {
     "placement": "gostore.cluster.ring",

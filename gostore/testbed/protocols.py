@@ -20,7 +20,7 @@ from gostore.core.twins import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
-from gostore.usercode.failures import line_below, note_failure
+from gostore.usercode.runtime.error_reports import line_below, note_failure
 
 ASK_TIMEOUT_S: Final = 10.0
 

@@ -23,8 +23,8 @@ from gostore.core.events import Event
 from gostore.core.twins import Runner, sync_twin
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, Cluster
 from gostore.testbed.trial import CONTENT, WriteOutcome, describe_failed_write
-from gostore.usercode.failures import note_failure
-from gostore.usercode.live import policy_source
+from gostore.usercode.capture.from_object import policy_source
+from gostore.usercode.runtime.error_reports import note_failure
 
 SETTLED_TIMEOUT_S: Final = 120.0
 

@@ -10,34 +10,38 @@ after the class was defined.
 *Capture.* The result is always a :class:`~gostore.core.slots.PolicySource`: source code that defines the class and its
 dependencies, with a map from its lines to the user's cells. There are two ways to obtain it.
 
-:mod:`gostore.usercode.live` starts from a class object in a running program, and treats that object as authoritative.
-:mod:`gostore.usercode.texts` searches for its source in its file and in the notebook's cells, including cells that ran
-under a magic. :mod:`gostore.usercode.compare` accepts a candidate only if it compiles to the bytecode of the live
-functions, and lists the attributes and defaults that were assigned later. :mod:`gostore.usercode.collector` gathers the
-dependencies and repeats those assignments. :mod:`gostore.usercode.places` preserves aliasing, so that two names for one
-list still refer to one list. If no source matches, the error explains how to define the class.
+:mod:`gostore.usercode.capture.from_object` starts from a class object in a running program, and treats that object as
+authoritative. :mod:`gostore.usercode.capture.source_lookup` searches for its source in its file and in the notebook's
+cells, including cells that ran under a magic. :mod:`gostore.usercode.capture.source_match` accepts a candidate only if
+it compiles to the bytecode of the live functions, and lists the attributes and defaults that were assigned later.
+:mod:`gostore.usercode.capture.dependencies` gathers the dependencies and repeats those assignments.
+:mod:`gostore.usercode.capture.aliases` preserves aliasing, so that two names for one list still refer to one list. If
+no source matches, the error explains how to define the class.
 
-:mod:`gostore.usercode.written` starts from a submitted notebook or file and executes nothing. It selects the statements
-that define the names which the class uses.
+:mod:`gostore.usercode.capture.from_text` starts from a submitted notebook or file and executes nothing. It selects the
+statements that define the names which the class uses.
 
 *Serialization.* The source is ordinary Python, which every release can run. The user's own modules are appended to it
-as comments (:mod:`gostore.usercode.packing`, :mod:`gostore.usercode.shipped`), together with the values that the
-program has assigned in them (:mod:`gostore.usercode.assigned`). Nodes therefore import the modules as the program had
-them, even if the files have changed since. A function for the workers of a sweep is pickled with the source of its
-classes (:mod:`gostore.usercode.parcel`). :mod:`gostore.usercode.identity` computes a fingerprint of the code that
-produced a row of a sweep.
+as comments (:mod:`gostore.usercode.capture.bundle_modules`, :mod:`gostore.usercode.module_bundle`), together with the
+values that the program has assigned in them (:mod:`gostore.usercode.capture.module_assignments`). Nodes therefore
+import the modules as the program had them, even if the files have changed since. A function for the workers of a sweep
+is pickled with the source of its classes (:mod:`gostore.usercode.capture.pickled_function`).
+:mod:`gostore.usercode.capture.fingerprint` computes a fingerprint of the code that produced a row of a sweep.
 
-*Loading.* :mod:`gostore.usercode.loader` compiles a source once and executes it in a fresh module each time a node
-starts. :mod:`gostore.usercode.surroundings` provides the environment of that code: the node's clocks
-(:mod:`gostore.usercode.clocks`), its random generators (:mod:`gostore.usercode.chance`), private copies of the user's
-modules (:mod:`gostore.usercode.modules`), and errors for files, sockets and threads.
+*Loading.* :mod:`gostore.usercode.runtime.loader` compiles a source once and executes it in a fresh module each time a
+node starts. :mod:`gostore.usercode.runtime.environment` provides the environment of that code: the node's clocks
+(:mod:`gostore.usercode.runtime.virtual_time`), its random generators (:mod:`gostore.usercode.runtime.virtual_random`),
+private copies of the user's modules (:mod:`gostore.usercode.runtime.module_isolation`), and errors for files, sockets
+and threads.
 
-*Limits.* :mod:`gostore.usercode.steps` counts loop iterations, calls and caught exceptions, so an infinite loop in a
-callback is stopped at the same step on every machine. :mod:`gostore.usercode.iterators` does the same for iterators
-that a single C function consumes. :mod:`gostore.usercode.bounds` limits memory, and the CPU time spent in C code.
+*Limits.* :mod:`gostore.usercode.runtime.step_limit` counts loop iterations, calls and caught exceptions, so an infinite
+loop in a callback is stopped at the same step on every machine. :mod:`gostore.usercode.runtime.bounded_iterators` does
+the same for iterators that a single C function consumes. :mod:`gostore.usercode.runtime.resource_limits` limits memory,
+and the CPU time spent in C code.
 
-*Errors.* :mod:`gostore.usercode.failures` describes an exception and locates it in the user's own cell or file.
+*Errors.* :mod:`gostore.usercode.runtime.error_reports` describes an exception and locates it in the user's own cell or
+file.
 
 This package knows nothing about clusters. The part that the store loads inside its nodes
-(:mod:`gostore.usercode.loader` and its imports) performs no I/O.
+(:mod:`gostore.usercode.runtime.loader` and its imports) performs no I/O.
 """

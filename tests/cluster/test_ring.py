@@ -26,7 +26,7 @@ from gostore.cluster.ring import (
 )
 from gostore.core.errors import PolicyError
 from gostore.core.slots import SLOTS, PolicySource
-from gostore.usercode.loader import load_policy
+from gostore.usercode.runtime.loader import load_policy
 
 names = st.lists(st.text("abcdef-0123456789", min_size=1, max_size=8), unique=True, max_size=12)
 replicas = st.integers(1, 5)

@@ -6,7 +6,7 @@ import pytest
 
 from gostore.core.errors import PolicyError
 from gostore.core.slots import SLOTS, PolicySource, Slot, declare_slot
-from gostore.usercode.loader import load_policy
+from gostore.usercode.runtime.loader import load_policy
 
 
 class Default:

@@ -8,7 +8,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.explore import run
-from gostore.usercode import bounds
+from gostore.usercode.runtime import resource_limits
 from tests.support.references import reference
 
 
@@ -75,7 +75,7 @@ class Hoarder:
 @pytest.mark.parametrize("room", [1 << 25, pytest.param(1 << 29, marks=pytest.mark.slow)])
 def test_a_search_without_memory_ends_with_what_it_knows(monkeypatch, room):
     """Memory ends before the search looks at it, or when it looks."""
-    monkeypatch.setattr(bounds, "MEMORY_BYTES_MAX", 1 << 27)
+    monkeypatch.setattr(resource_limits, "MEMORY_BYTES_MAX", 1 << 27)
     monkeypatch.setattr(run, "MEMORY_BYTES_MAX", room)
     found = gs.explore(Hoarder, 3, ask={"n1": [("say", "a")], "n2": [("say", "b")]}, check="once", limit_s=300)
     assert "but it takes more than" in found.sentence

@@ -18,7 +18,7 @@ from gostore.core.slots import PolicySource
 from gostore.lab.subject import subject_of
 from gostore.lab.submissions import extract_class_source
 from gostore.protocol import driver
-from gostore.usercode import bounds
+from gostore.usercode.runtime import resource_limits
 from tests.support import seeds
 
 TABLE: Final = {
@@ -64,7 +64,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
         subject.close()
     else:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(bounds, "MEMORY_BYTES_MAX", 100 << 20)
+            patch.setattr(resource_limits, "MEMORY_BYTES_MAX", 100 << 20)
             with gs.simulate(2, protocol=protocol, seed=1) as cluster:
                 yield cluster
 
@@ -104,8 +104,8 @@ def test_nodes_that_answer_each_other_with_ever_more_messages(monkeypatch: pytes
 
 
 def test_long_work_inside_of_c_is_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bounds, "CALLBACK_CPU_S", 0.1)
-    monkeypatch.setattr(bounds, "_TICK_S", 0.05)
+    monkeypatch.setattr(resource_limits, "CALLBACK_CPU_S", 0.1)
+    monkeypatch.setattr(resource_limits, "_TICK_S", 0.05)
 
     class Powers:
         def on_request(self, request):
@@ -119,7 +119,7 @@ def test_long_work_inside_of_c_is_interrupted(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_what_a_node_holds_over_many_callbacks_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bounds, "MEMORY_BYTES_MAX", 200 << 20)
+    monkeypatch.setattr(resource_limits, "MEMORY_BYTES_MAX", 200 << 20)
 
     class Keeps:
         def __init__(self, me):

@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
-from gostore.usercode.failures import collecting
-from gostore.usercode.parcel import PickledFunction
+from gostore.usercode.capture.pickled_function import PickledFunction
+from gostore.usercode.runtime.error_reports import collecting
 
 PRINTED_MAX: Final = 2_000
 """Number of characters from the end of a function's printed output that are included in a failed row's error."""

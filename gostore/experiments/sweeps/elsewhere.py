@@ -15,7 +15,7 @@ from gostore.core.errors import GoStoreError, NotSupported
 from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner
 from gostore.system.extras import how_to_install
 from gostore.system.pool import LostJob, Worker
-from gostore.usercode.parcel import PickledFunction
+from gostore.usercode.capture.pickled_function import PickledFunction
 
 TASKS_EACH: Final = 8
 """Target number of dask tasks per cluster thread: few enough for low overhead, enough for an even load."""

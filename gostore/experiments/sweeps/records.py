@@ -16,7 +16,7 @@ from typing import IO, Any, Final, Self
 
 from gostore.core.errors import BadRequest
 from gostore.experiments.resumable import Row, open_result_file, rows_in, write_rows
-from gostore.usercode.identity import FORMER_DIGITS, CodeFingerprint
+from gostore.usercode.capture.fingerprint import FORMER_DIGITS, CodeFingerprint
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
 

@@ -34,9 +34,9 @@ from gostore.experiments.sweeps.sources import source_of
 from gostore.system.extras import how_to_install
 from gostore.system.pool import LostJob, Pool
 from gostore.system.processes import processors
-from gostore.usercode.identity import FORMER_DIGITS, CodeFingerprint
+from gostore.usercode.capture.fingerprint import FORMER_DIGITS, CodeFingerprint
+from gostore.usercode.capture.pickled_function import PickledFunction, pack_function, pickle_by_value
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.parcel import PickledFunction, pack_function, pickle_by_value
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -7,12 +7,12 @@ from collections.abc import Callable, Collection
 from types import ModuleType
 from typing import Any
 
-from gostore.usercode.assigned import assigned_by_program, assigned_in_module
-from gostore.usercode.compare import assignments_in, value_of
-from gostore.usercode.identity import CodeFingerprint
+from gostore.usercode.capture.fingerprint import CodeFingerprint
+from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
+from gostore.usercode.capture.source_lookup import module_text, texts_of_file
+from gostore.usercode.capture.source_match import assignments_in, value_of
+from gostore.usercode.literals import NOTHING
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.plain import NOTHING
-from gostore.usercode.texts import module_text, texts_of_file
 
 
 def source_of(function: Callable[..., Any], *more: object) -> CodeFingerprint:

@@ -9,7 +9,7 @@ from gostore.explore.model.global_state import GlobalState, Rules, Step, Violati
 from gostore.explore.model.transitions import Outcome
 from gostore.protocol.texts import text_of as content_of
 from gostore.protocol.values import short, unpack
-from gostore.usercode.failures import failure_facts
+from gostore.usercode.runtime.error_reports import failure_facts
 
 FORGOTTEN_MAX: Final = 3
 """The maximum number of attributes listed when the description of a crash says which state was lost."""

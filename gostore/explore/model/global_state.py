@@ -26,7 +26,7 @@ from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
 from gostore.protocol.node import Failed, Send
 from gostore.protocol.values import unpack
-from gostore.usercode.failures import failure_facts, line_below
+from gostore.usercode.runtime.error_reports import failure_facts, line_below
 
 if TYPE_CHECKING:
     from gostore.sim.protocols import SimProtocolCluster

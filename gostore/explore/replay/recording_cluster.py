@@ -56,7 +56,7 @@ from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.sim.world import SimNode
 from gostore.testbed.protocols import PRINTED_MAX
-from gostore.usercode.clocks import EPOCH_S, Clock
+from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
 VIRTUAL_S_MAX: Final = 1e9
 MOMENT_S: Final = 1e-7

@@ -19,7 +19,7 @@ from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup
 from gostore.faults.schedule import STEPS_MAX
 from gostore.sim import simulate
-from gostore.usercode.failures import collecting
+from gostore.usercode.runtime.error_reports import collecting
 
 STEP_S: Final = 0.1
 """The time between two steps of a schedule. A message without an injected delay takes a hundredth of this."""

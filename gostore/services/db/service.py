@@ -31,7 +31,7 @@ from gostore.services.db.router import RETRIED, Router, reply_deadline
 from gostore.services.db.shard import Shard, ShardContext
 from gostore.services.db.watches import WAIT_S_MAX, Polls
 from gostore.storage.wal import Wal
-from gostore.usercode.loader import load_policy
+from gostore.usercode.runtime.loader import load_policy
 
 BLOCK_PAUSE_S: Final = (0.002, 0.2)
 """The initial and maximum backoff in seconds before a transaction block is retried after a conflict."""

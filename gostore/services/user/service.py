@@ -13,9 +13,9 @@ from gostore.core.errors import ConfigError, GoStoreError, PolicyError
 from gostore.core.slots import PolicySource
 from gostore.env import Env
 from gostore.services.user.declare import SLOT, functions_of, name_of
-from gostore.usercode.failures import describe_failure
-from gostore.usercode.loader import load_policy
 from gostore.usercode.references import load_reference
+from gostore.usercode.runtime.error_reports import describe_failure
+from gostore.usercode.runtime.loader import load_policy
 
 if TYPE_CHECKING:
     from gostore.services.user.node import Membership, ServiceNode

@@ -24,7 +24,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.sources import source_of
-from gostore.usercode.identity import CodeFingerprint
+from gostore.usercode.capture.fingerprint import CodeFingerprint
 
 
 def reads(seed, nodes, loss=0.0):
@@ -492,7 +492,7 @@ def test_the_source_of_a_notebook_cell_travels_with_its_class():
                 return tuple(self.nodes)
 
         def asks(seed):
-            from gostore.usercode.live import policy_source
+            from gostore.usercode.capture.from_object import policy_source
             return "def owners" in policy_source(Mine).source
     """)
     name = "<cell 17>"

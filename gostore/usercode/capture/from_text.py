@@ -15,12 +15,12 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.slots import PolicySource
-from gostore.usercode.cells import as_python, defined_at_margin, magic_of, parse
-from gostore.usercode.compare import NAMED, first_line
-from gostore.usercode.failures import UNREAD
-from gostore.usercode.names import bound_in, definition_time_names, global_names, names_read
-from gostore.usercode.names import statements as nested
-from gostore.usercode.plain import RECURSION
+from gostore.usercode.capture.source_match import NAMED, first_line
+from gostore.usercode.free_names import bound_in, definition_time_names, global_names, names_read
+from gostore.usercode.free_names import statements as nested
+from gostore.usercode.ipython_syntax import as_python, defined_at_margin, magic_of, parse
+from gostore.usercode.literals import RECURSION
+from gostore.usercode.runtime.error_reports import UNREAD
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,9 +21,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from gostore.usercode.compare import assignments_in, layers_of
-from gostore.usercode.names import mangled
-from gostore.usercode.texts import Definition
+from gostore.usercode.capture.source_lookup import Definition
+from gostore.usercode.capture.source_match import assignments_in, layers_of
+from gostore.usercode.free_names import mangled
 
 Span = tuple[int, int, int, int]
 

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import PolicyError
-from gostore.usercode.live import policy_source
-from gostore.usercode.texts import definition_of
+from gostore.usercode.capture.from_object import policy_source
+from gostore.usercode.capture.source_lookup import definition_of
 
 CLASS = """
 class Adder:

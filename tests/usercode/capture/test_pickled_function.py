@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest
-from gostore.usercode.identity import CodeFingerprint
-from gostore.usercode.parcel import pack_function
+from gostore.usercode.capture.fingerprint import CodeFingerprint
+from gostore.usercode.capture.pickled_function import pack_function
 
 
 def sent(function: Callable[..., Any]) -> Callable[..., Any]:

@@ -1,4 +1,4 @@
-"""Bundle the user's own modules with the source of a class, in the format of :mod:`gostore.usercode.shipped`."""
+"""Bundle the user's own modules with the source of a class, in the format of :mod:`gostore.usercode.module_bundle`."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from gostore.core.errors import PolicyError
-from gostore.usercode.assigned import assigned_by_program, assigned_in_module
-from gostore.usercode.collector import FILLED, reference_to, source_of_value
+from gostore.usercode.capture.dependencies import FILLED, reference_to, source_of_value
+from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
+from gostore.usercode.capture.source_lookup import how_to_reload, module_text
+from gostore.usercode.free_names import mangled, statements
+from gostore.usercode.literals import NOTHING, RECURSION, RECURSION_LIMIT, format_literal, is_plain, refilled
+from gostore.usercode.module_bundle import BundledModule, append_bundle
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.names import mangled, statements
-from gostore.usercode.plain import NOTHING, RECURSION, RECURSION_LIMIT, format_literal, is_plain, refilled
-from gostore.usercode.shipped import BundledModule, append_bundle
-from gostore.usercode.texts import how_to_reload, module_text
 
 SIZE_MAX: Final = 512 * 1024
 """The size limit, in characters, for bundling all modules.

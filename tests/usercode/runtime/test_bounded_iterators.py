@@ -9,14 +9,18 @@ from typing import Any
 
 import pytest
 
-from gostore.usercode import iterators
-from gostore.usercode.bounds import free_bytes
-from gostore.usercode.iterators import ITERTOOLS, EndlessLoop, bounded_iter, bounded_range
+from gostore.usercode.runtime import bounded_iterators
+from gostore.usercode.runtime.bounded_iterators import ITERTOOLS, EndlessLoop, bounded_iter, bounded_range
+from gostore.usercode.runtime.resource_limits import free_bytes
 
 
 def test_ranges() -> None:
     ours: Any = bounded_range(range)
-    short, long, real = ours(2, 10, 3), ours(0, 4 * iterators.VALUES_MAX, 2), range(0, 4 * iterators.VALUES_MAX, 2)
+    short, long, real = (
+        ours(2, 10, 3),
+        ours(0, 4 * bounded_iterators.VALUES_MAX, 2),
+        range(0, 4 * bounded_iterators.VALUES_MAX, 2),
+    )
     assert type(short) is range
     assert isinstance(long, range)
     assert (len(long), long[-1], long[5:8], repr(long), long.step) == (len(real), real[-1], real[5:8], repr(real), 2)
@@ -44,7 +48,7 @@ def test_iterators(monkeypatch: pytest.MonkeyPatch) -> None:
     assert ours.chain is itertools.chain
     values = iter([1, 2, 0, 3])
     assert list(bounded_iter(lambda: next(values), 0)) == [1, 2]
-    monkeypatch.setattr(iterators, "VALUES_MAX", 1000)
+    monkeypatch.setattr(bounded_iterators, "VALUES_MAX", 1000)
     for endless in (ours.count(), ours.cycle("ab"), ours.repeat("a"), bounded_iter(int, 1)):
         with pytest.raises(EndlessLoop):
             max(endless)

@@ -26,13 +26,13 @@ from typing import Any, ClassVar
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.system.extras import how_to_install
-from gostore.usercode.collector import TYPE_ALIAS, base_with_arguments, is_local
-from gostore.usercode.compare import CACHED, functions_of, scope_of
-from gostore.usercode.moments import find_clock_reading
-from gostore.usercode.names import global_names, names_in
-from gostore.usercode.packing import imported_in, with_modules
-from gostore.usercode.shipped import install
-from gostore.usercode.texts import Definition, definition_of, made_from, texts_that_assign
+from gostore.usercode.capture.bundle_modules import imported_in, with_modules
+from gostore.usercode.capture.dependencies import TYPE_ALIAS, base_with_arguments, is_local
+from gostore.usercode.capture.source_lookup import Definition, definition_of, made_from, texts_that_assign
+from gostore.usercode.capture.source_match import CACHED, functions_of, scope_of
+from gostore.usercode.capture.timestamps import find_clock_reading
+from gostore.usercode.free_names import global_names, names_in
+from gostore.usercode.module_bundle import install
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from gostore.core.errors import PolicyError
 from gostore.core.slots import PolicySource
 from gostore.lab.subject import subject_of
 from gostore.lab.submissions import extract_class_source
-from gostore.usercode.clocks import EPOCH_S
+from gostore.usercode.runtime.virtual_time import EPOCH_S
 
 IMPORTS: Final = """
 import datetime

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.usercode.clocks import EPOCH_S
+from gostore.usercode.runtime.virtual_time import EPOCH_S
 
 Import = Callable[[dict[str, str]], ModuleType]
 
@@ -212,7 +212,7 @@ def test_classes_that_use_one_another_take_no_time(load: Import) -> None:
 
 FIRST = """
 import gostore as gs
-from gostore.usercode.clocks import EPOCH_S
+from gostore.usercode.runtime.virtual_time import EPOCH_S
 with gs.simulate(3, protocol=Node) as cluster:
     cluster.ask_sync("n1", "color")
 """

@@ -16,9 +16,9 @@ import types
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from gostore.usercode.capture.source_lookup import cells, texts_of_file
+from gostore.usercode.literals import NOTHING
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.plain import NOTHING
-from gostore.usercode.texts import cells, texts_of_file
 
 
 def assigned_in_module(module: types.ModuleType, assigned: Collection[str]) -> dict[str, Any]:

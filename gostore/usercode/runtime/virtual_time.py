@@ -14,7 +14,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final
 
-from gostore.usercode.standins import ProxyClassMeta, ProxyModule
+from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 
 EPOCH_S: Final = 1_767_225_600.0
 """The Unix time at virtual time 0, 2026-01-01T00:00:00Z. Any constant works; a recent one gives plausible dates."""

@@ -24,11 +24,11 @@ from collections import UserDict
 from collections.abc import Callable, Mapping
 from typing import Any, Final, cast
 
+from gostore.usercode.free_names import mangled, names_in
+from gostore.usercode.literals import NOTHING, is_fixed, is_plain, refilled
 from gostore.usercode.module_origin import GIVEN, home_of, imported, is_own, is_replaced_on_node
-from gostore.usercode.names import mangled, names_in
-from gostore.usercode.plain import NOTHING, is_fixed, is_plain, refilled
 from gostore.usercode.runtime.import_guard import loading
-from gostore.usercode.steps import UNCOUNTED
+from gostore.usercode.runtime.step_limit import UNCOUNTED
 
 on_shared: list[Callable[[Exception], None]] = []
 """Hooks called with the exception when a module cannot be reloaded.
@@ -89,8 +89,8 @@ class IsolatedModules:
             return module  # a namespace package, without __init__.py
         self._loading += 1
         try:
-            from gostore.usercode.assigned import assigned_by_program, assigned_in_module
-            from gostore.usercode.texts import module_code
+            from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
+            from gostore.usercode.capture.source_lookup import module_code
 
             if name not in self.known:
                 self._assigned = assigned_by_program() if self._assigned is None else self._assigned
@@ -215,9 +215,9 @@ def _times_of(module: types.ModuleType) -> set[str]:
 
     These differ on each node.
     """
-    from gostore.usercode.compare import assignments_in
-    from gostore.usercode.moments import is_clock_reading
-    from gostore.usercode.texts import module_text
+    from gostore.usercode.capture.source_lookup import module_text
+    from gostore.usercode.capture.source_match import assignments_in
+    from gostore.usercode.capture.timestamps import is_clock_reading
 
     text_and_changes = module_text(module)
     assignments = assignments_in(ast.parse(text_and_changes[0]).body) if text_and_changes is not None else {}

@@ -21,9 +21,9 @@ from importlib.machinery import SourceFileLoader, SourcelessFileLoader
 from typing import Any, Final
 from zipimport import zipimporter
 
+from gostore.usercode.free_names import bound_in, codes_in, named_by, names_in, names_read, statements
+from gostore.usercode.literals import NOTHING, is_plain, same_value
 from gostore.usercode.module_origin import GIVEN, home_of, is_replaced_on_node
-from gostore.usercode.names import bound_in, codes_in, named_by, names_in, names_read, statements
-from gostore.usercode.plain import NOTHING, is_plain, same_value
 
 NAMED: Final = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 

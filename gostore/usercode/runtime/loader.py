@@ -17,10 +17,10 @@ from typing import Any, Final
 
 from gostore.core.errors import PolicyError
 from gostore.core.slots import SLOTS, PolicySource
-from gostore.usercode.failures import describe_failure, line_of
-from gostore.usercode.plain import is_fixed, is_plain, same_value
-from gostore.usercode.shipped import install
-from gostore.usercode.steps import UNCOUNTED, StepBudget, insert_step_counting
+from gostore.usercode.literals import is_fixed, is_plain, same_value
+from gostore.usercode.module_bundle import install
+from gostore.usercode.runtime.error_reports import describe_failure, line_of
+from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
 
 
 class Code:

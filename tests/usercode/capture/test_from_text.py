@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from gostore.usercode.failures import describe_failure
-from gostore.usercode.written import Cell, source_in_text
+from gostore.usercode.capture.from_text import Cell, source_in_text
+from gostore.usercode.runtime.error_reports import describe_failure
 
 
 def answer_of(*cells: str) -> Any:

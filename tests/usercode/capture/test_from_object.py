@@ -17,8 +17,8 @@ import pytest
 from gostore.core.errors import PolicyError
 from gostore.core.slots import SLOTS, PolicySource, Slot, declare_slot
 from gostore.testbed.policies import checked_policy
-from gostore.usercode.live import policy_source
-from gostore.usercode.loader import load_policy
+from gostore.usercode.capture.from_object import policy_source
+from gostore.usercode.runtime.loader import load_policy
 
 SALT = b"salt"
 TABLE = {"a": [1, 2.5, float("inf")], "b": (None, True)}

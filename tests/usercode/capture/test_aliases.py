@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from gostore.core.slots import PolicySource
-from gostore.usercode.live import policy_source
-from gostore.usercode.loader import Code
-from gostore.usercode.steps import StepBudget
+from gostore.usercode.capture.from_object import policy_source
+from gostore.usercode.runtime.loader import Code
+from gostore.usercode.runtime.step_limit import StepBudget
 from tests.support import seeds
 
 

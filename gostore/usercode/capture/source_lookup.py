@@ -25,8 +25,7 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from gostore.core.errors import PolicyError
-from gostore.usercode.cells import as_python, defined_at_margin, parse
-from gostore.usercode.compare import (
+from gostore.usercode.capture.source_match import (
     NAMED,
     Changes,
     assignments_in,
@@ -38,9 +37,10 @@ from gostore.usercode.compare import (
     layers_of,
     path_of,
 )
-from gostore.usercode.names import codes_in, named_by, statements, variables_of
-from gostore.usercode.shipped import is_shipped
-from gostore.usercode.steps import insert_step_counting
+from gostore.usercode.free_names import codes_in, named_by, statements, variables_of
+from gostore.usercode.ipython_syntax import as_python, defined_at_margin, parse
+from gostore.usercode.module_bundle import is_shipped
+from gostore.usercode.runtime.step_limit import insert_step_counting
 
 _FUTURES: Final = functools.reduce(
     int.__or__, (getattr(__future__, name).compiler_flag for name in __future__.all_feature_names)

@@ -1,8 +1,9 @@
 """Memory and CPU time limits for user code that shares its process with other code.
 
 Simulated nodes run in the notebook's process, which a callback could kill by exhausting memory or by never returning.
-:mod:`gostore.usercode.steps` counts steps in Python code, and :mod:`gostore.usercode.iterators` counts the values of
-infinite iterators. This module covers the remaining work, which happens in C code:
+:mod:`gostore.usercode.runtime.step_limit` counts steps in Python code, and
+:mod:`gostore.usercode.runtime.bounded_iterators` counts the values of infinite iterators. This module covers the
+remaining work, which happens in C code:
 
 * *Memory.* While nodes run, ``RLIMIT_DATA`` caps the process, and the line that exceeds the cap gets a ``MemoryError``.
   This requires Linux.
@@ -23,7 +24,7 @@ from types import FrameType
 from typing import Final
 
 from gostore.system.memory import free_bytes
-from gostore.usercode.steps import CALLBACKS
+from gostore.usercode.runtime.step_limit import CALLBACKS
 
 try:
     import resource

@@ -13,12 +13,12 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NoReturn
 
 from gostore.core.ports import Rng
-from gostore.usercode import chance, clocks
-from gostore.usercode.clocks import VIRTUAL, Clock
-from gostore.usercode.iterators import ITERTOOLS
 from gostore.usercode.module_origin import imported
-from gostore.usercode.modules import IsolatedModules, Pickle
-from gostore.usercode.steps import UNCOUNTED, StepBudget
+from gostore.usercode.runtime import virtual_random, virtual_time
+from gostore.usercode.runtime.bounded_iterators import ITERTOOLS
+from gostore.usercode.runtime.module_isolation import IsolatedModules, Pickle
+from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget
+from gostore.usercode.runtime.virtual_time import VIRTUAL, Clock
 
 _REFUSED_NAMES: Final = {
     "open": "a node has no files: use me.save(value) and me.saved",
@@ -86,7 +86,9 @@ class ProtocolEnvironment:
         return self.modules.find(name, globals, locals, fromlist, level)
 
     def _give(self, name: str) -> Any:
-        """Return the node's cached replacement for one of the modules in :data:`~gostore.usercode.modules.GIVEN`."""
+        """Return the node's cached replacement for one of the modules in
+        :data:`~gostore.usercode.runtime.module_isolation.GIVEN`.
+        """
         if name not in self._given:
             self._given[name] = self._make(name)
         return self._given[name]
@@ -103,27 +105,27 @@ class ProtocolEnvironment:
         """Return the generator behind ``secrets`` and ``os.urandom``, or None for the unrecorded system entropy."""
         if self.clock.steady_s is not None:
             return self._rng
-        return None if self.clock.through is None else chance.Entropy(self.clock.through)
+        return None if self.clock.through is None else virtual_random.Entropy(self.clock.through)
 
     def _make(self, name: str) -> Any:
         match name:
             case "datetime":
-                return clocks.datetime_module(self._shown())
+                return virtual_time.datetime_module(self._shown())
             case "itertools":
                 return ITERTOOLS
             case "numpy":
-                return chance.numpy_module(self._rng, self.modules.is_loading)
+                return virtual_random.numpy_module(self._rng, self.modules.is_loading)
             case "pickle":
                 return Pickle(self.modules)
             case "random":
-                return chance.random_module(self._rng, self.modules.is_loading, self._entropy())
+                return virtual_random.random_module(self._rng, self.modules.is_loading, self._entropy())
             case "time":
-                return clocks.time_module(self._shown(), self.sleep)
+                return virtual_time.time_module(self._shown(), self.sleep)
             case _ if (entropy := self._entropy()) is None:
                 return imported(name)
             case "os" | "posix":
-                return chance.os_module(entropy)
-        return chance.load_fresh_module(name, {**vars(builtins), "__import__": self.modules.find})
+                return virtual_random.os_module(entropy)
+        return virtual_random.load_fresh_module(name, {**vars(builtins), "__import__": self.modules.find})
 
 
 class ServiceEnvironment(ProtocolEnvironment):

@@ -2,8 +2,9 @@
 
 Before compilation, a call to ``__step__`` is inserted at the start of every loop body, function and comprehension. An
 ``except`` clause costs additional steps for each exception in the ``__context__`` chain, because Python walks that
-whole chain. C code takes no steps, so :mod:`gostore.usercode.iterators` counts the values of iterators that may be
-infinite: ``sum(range(10**12))`` and ``max(itertools.count())`` are single calls that nothing could interrupt.
+whole chain. C code takes no steps, so :mod:`gostore.usercode.runtime.bounded_iterators` counts the values of iterators
+that may be infinite: ``sum(range(10**12))`` and ``max(itertools.count())`` are single calls that nothing could
+interrupt.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import sys
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from gostore.usercode.iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
+from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
 
 STEPS_MAX: Final = 2_000_000
 """The number of loop iterations and function calls allowed in one callback, about half a second of work."""

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from gostore.core.slots import PolicySource
-from gostore.usercode.loader import Code
-from gostore.usercode.steps import STEPS_MAX, EndlessLoop, StepBudget
+from gostore.usercode.runtime.loader import Code
+from gostore.usercode.runtime.step_limit import STEPS_MAX, EndlessLoop, StepBudget
 
 FOREVER = {
     "a loop": "while True: pass",
@@ -62,7 +62,7 @@ def test_a_class_may_have_a_range_of_its_own() -> None:
 
 def test_the_last_step_may_be_where_python_allows_no_call(monkeypatch: pytest.MonkeyPatch) -> None:
     for count in range(20_000, 20_020):
-        monkeypatch.setattr("gostore.usercode.steps._STEPS", b"\1" * count)
+        monkeypatch.setattr("gostore.usercode.runtime.step_limit._STEPS", b"\1" * count)
         steps, it = steps_of(FOREVER["a recursion that raises others"])
         for _ in range(2):
             assert type(failure_of(it.run)) in (EndlessLoop, RecursionError, KeyError), count

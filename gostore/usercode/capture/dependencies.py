@@ -26,16 +26,24 @@ from typing import Any, Final, NewType, TypeVar
 
 from gostore.compat.aliases import released_name
 from gostore.core.errors import PolicyError
-from gostore.usercode.chance import find_random_export, is_generator
-from gostore.usercode.clocks import VIRTUAL
-from gostore.usercode.compare import CACHED, closed_over, decorators_make, functions_of, is_part, layers_of, scope_of
-from gostore.usercode.filled import results_in, substitute_expressions
-from gostore.usercode.loader import made_again
-from gostore.usercode.moments import find_clock_reading
-from gostore.usercode.names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
-from gostore.usercode.places import AliasTable
-from gostore.usercode.plain import NOTHING, format_literal, is_plain
-from gostore.usercode.texts import Definition, assigned_in, definition_of, how_to_reload, why_missing
+from gostore.usercode.capture.aliases import AliasTable
+from gostore.usercode.capture.factory_values import results_in, substitute_expressions
+from gostore.usercode.capture.source_lookup import Definition, assigned_in, definition_of, how_to_reload, why_missing
+from gostore.usercode.capture.source_match import (
+    CACHED,
+    closed_over,
+    decorators_make,
+    functions_of,
+    is_part,
+    layers_of,
+    scope_of,
+)
+from gostore.usercode.capture.timestamps import find_clock_reading
+from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
+from gostore.usercode.literals import NOTHING, format_literal, is_plain
+from gostore.usercode.runtime.loader import made_again
+from gostore.usercode.runtime.virtual_random import find_random_export, is_generator
+from gostore.usercode.runtime.virtual_time import VIRTUAL
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""

@@ -25,7 +25,7 @@ from typing import Any, Final
 
 from gostore.compat.aliases import released_name
 from gostore.system.package_root import PACKAGE_ROOT
-from gostore.usercode.names import names_in
+from gostore.usercode.free_names import names_in
 
 INSTALLED: Final = tuple(
     str(Path(str(folder)).resolve())

@@ -8,7 +8,7 @@ import types
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
-from gostore.usercode.plain import ATOMS, format_literal, is_plain
+from gostore.usercode.literals import ATOMS, format_literal, is_plain
 
 _FIXED: Final = (*ATOMS, tuple, frozenset, enum.Enum, type, types.FunctionType, types.ModuleType)
 

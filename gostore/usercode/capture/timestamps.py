@@ -12,9 +12,9 @@ import types
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from gostore.usercode.compare import value_of
-from gostore.usercode.plain import NOTHING, is_plain, same_value
-from gostore.usercode.texts import assignments_to
+from gostore.usercode.capture.source_lookup import assignments_to
+from gostore.usercode.capture.source_match import value_of
+from gostore.usercode.literals import NOTHING, is_plain, same_value
 
 _NOW: Final = {"now", "today", "utcnow"}
 _HARMLESS: Final = ("builtins", "calendar", "datetime", "math", "time", "zoneinfo")

@@ -17,7 +17,7 @@ from types import CodeType, ModuleType
 from typing import Any, Final
 
 from gostore.usercode.module_origin import imported
-from gostore.usercode.standins import ProxyClassMeta, ProxyModule
+from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 
 SEED_BITS: Final = 128
 """The size, in bits, of the seed that a generator gets from the node when the user creates it without one."""
