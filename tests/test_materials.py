@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from gostore import materials
 from gostore.cli import main
 from gostore.core.errors import BadRequest
-from gostore.lab.breaking import game_of
+from gostore.lab.grading.break_it import game_of
 from gostore.lab.labs import load_lab
 from gostore.lab.mistakes import equal_solution
 from gostore.usercode.capture.from_text import Cell

@@ -121,12 +121,12 @@ def lab_grade(
     so far.
     """
     from gostore.lab import reports
-    from gostore.lab.breaking import schedules_lab
-    from gostore.lab.gradebook import open_gradebook
-    from gostore.lab.inbox import left_out, submissions_in
+    from gostore.lab.grading.break_it import schedules_lab
     from gostore.lab.labs import find_lab
-    from gostore.lab.moodle import read_moodle
-    from gostore.lab.students import read_secret, seed_of, student_of
+    from gostore.lab.lms.moodle import read_moodle
+    from gostore.lab.lms.nbgrader_gradebook import open_gradebook
+    from gostore.lab.lms.student_ids import read_secret, seed_of, student_of
+    from gostore.lab.lms.submission_folders import left_out, submissions_in
 
     entry = find_lab(folder, name)
     if schedules:
@@ -181,8 +181,8 @@ def lab_grade(
 
 def _fill(rows: Sequence[Any], sheet: Any, book: Any) -> None:
     """Write the grades into Moodle's worksheet and nbgrader's database, if these were given."""
-    from gostore.lab.gradebook import fill_gradebook
-    from gostore.lab.moodle import fill_moodle
+    from gostore.lab.lms.moodle import fill_moodle
+    from gostore.lab.lms.nbgrader_gradebook import fill_gradebook
 
     if sheet is not None:
         filled = fill_moodle(rows, sheet)
@@ -247,7 +247,7 @@ def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) ->
 def _grade_program(entry: Any, command: str, seed: int, seeds: int | None) -> NoReturn:
     """Grade an external program instead of a class, print the result, and exit with the usual status."""
     from gostore.lab import reports
-    from gostore.lab.grader import grade
+    from gostore.lab.grading.grader import grade
     from gostore.programs.program import program
 
     row = reports.Row(
@@ -351,12 +351,12 @@ def lab_export(
     if (gradescope is None) == (nbgrader is None):
         raise BadRequest("name one platform: --gradescope ZIP or --nbgrader COURSE")
     if gradescope is not None:
-        from gostore.lab.gradescope import pack
+        from gostore.lab.lms.gradescope import pack
 
         written, size = gradescope, pack(entry, gradescope, secret)
         say("Upload it as the autograder of a programming assignment")
     else:
-        from gostore.lab.nbgrader import write_assignment
+        from gostore.lab.lms.nbgrader_export import write_assignment
 
         assert nbgrader is not None
         if secret is not None:

@@ -11,7 +11,7 @@ A lab is a folder ``labs/NN_name`` with these files:
 * ``reference.py`` and ``second.py``: two solutions with different designs.
 * ``wrong.py``: common bugs that the checks must catch.
 * ``hidden.py`` (optional): checks that students do not get.
-* ``break_it.py`` (optional): a game in which students expose those bugs; see :mod:`gostore.lab.breaking`.
+* ``break_it.py`` (optional): a game in which students expose those bugs; see :mod:`gostore.lab.grading.break_it`.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from gostore.lazy import callable_package, lazy
 
 if TYPE_CHECKING:
     from gostore.lab.checks import Check, Wrong, asked, check, last_fault, last_message, request_events, simplest
-    from gostore.lab.drawing import bars
-    from gostore.lab.grader import grade
+    from gostore.lab.grading.grader import grade
     from gostore.lab.labs import Lab, find_labs, labs_folder, load_lab
-    from gostore.lab.notebook import OpenLab
     from gostore.lab.proof import prove
     from gostore.lab.results import CheckResult, Grade
     from gostore.lab.submissions import read_submission
+    from gostore.lab.ui.history_editor import bars
+    from gostore.lab.ui.open_lab import OpenLab
 
 __all__ = [
     "Check",
@@ -62,9 +62,9 @@ __getattr__, __dir__ = lazy(
     | dict.fromkeys(("CheckResult", "Grade"), "gostore.lab.results")
     | dict.fromkeys(("Lab", "find_labs", "labs_folder", "load_lab"), "gostore.lab.labs")
     | {
-        "OpenLab": "gostore.lab.notebook",
-        "bars": "gostore.lab.drawing",
-        "grade": "gostore.lab.grader",
+        "OpenLab": "gostore.lab.ui.open_lab",
+        "bars": "gostore.lab.ui.history_editor",
+        "grade": "gostore.lab.grading.grader",
         "prove": "gostore.lab.proof",
         "read_submission": "gostore.lab.submissions",
     },
@@ -74,7 +74,7 @@ __getattr__, __dir__ = lazy(
 def lab(name: str, folder: str | None = None) -> OpenLab:
     """Open a lab by its number or name. ``folder`` is the directory of labs, if it is not found automatically."""
     from gostore.lab.labs import find_lab
-    from gostore.lab.notebook import OpenLab
+    from gostore.lab.ui.open_lab import OpenLab
 
     return OpenLab(find_lab(folder, name))
 

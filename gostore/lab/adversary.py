@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from gostore.core.errors import Timeout
 from gostore.faults.generators import Allowed, StepwiseFaults
-from gostore.lab.remote import RemoteProgram, SandboxProcess
+from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Core
 from gostore.sim.links import Link
 from gostore.usercode.runtime.virtual_time import Clock

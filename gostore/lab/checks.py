@@ -23,7 +23,7 @@ from gostore.protocol.values import pack
 T = TypeVar("T")
 
 CheckFunction = Callable[[Any, Any], Any]
-"""A check function. It receives the student's class (see :mod:`gostore.lab.subject`) and a :class:`Draws`."""
+"""A check function. It receives the student's class (see :mod:`gostore.lab.class_under_test`) and a :class:`Draws`."""
 
 
 class Draws(random.Random):

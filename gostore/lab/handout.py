@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
-from gostore.lab.grader import grade
+from gostore.lab.grading.grader import grade
 from gostore.lab.labs import Lab
 from gostore.lab.submissions import read_submission
 

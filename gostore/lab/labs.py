@@ -24,7 +24,7 @@ from gostore.materials import folder
 KINDS: Final = ("class", "protocol")
 
 SCHEDULES: Final = "schedules"
-"""The kind of a derived lab whose submissions are "Break it" schedules; see :mod:`gostore.lab.breaking`."""
+"""The kind of a derived lab whose submissions are "Break it" schedules; see :mod:`gostore.lab.grading.break_it`."""
 
 _FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int}
 

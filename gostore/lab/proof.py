@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from gostore.core.errors import BadRequest
-from gostore.lab.breaking import find_unexposed_bugs
-from gostore.lab.grader import SETS, grade
+from gostore.lab.grading.break_it import find_unexposed_bugs
+from gostore.lab.grading.grader import SETS, grade
 from gostore.lab.labs import Lab
 from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
 from gostore.lab.results import Grade

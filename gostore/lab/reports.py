@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.glossary import pointer
-from gostore.lab.grader import grade, zero_grade
+from gostore.lab.grading.grader import grade, zero_grade
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.mistakes import equal_solution
 from gostore.lab.results import CheckResult, Grade
@@ -132,7 +132,7 @@ def _grading(folder: str, kind: str, files: Sequence[Path], first: Sequence[_Num
     """
     lab = load_lab(Path(folder).parent, Path(folder).name)
     if kind == SCHEDULES:
-        from gostore.lab.breaking import schedules_lab
+        from gostore.lab.grading.break_it import schedules_lab
 
         lab = schedules_lab(lab)
     return lambda number: grade_file(lab, files[number], *first[number])

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
-from gostore.lab.remote import RemoteProgram
+from gostore.lab.sandbox.client import RemoteProgram
 from gostore.protocol.node import CancelTimer, Reply, Send, SetTimer, Write
 from gostore.protocol.values import pack, unpack
 

@@ -12,12 +12,12 @@ import sys
 from collections import Counter
 
 from gostore.lab import labs_folder, load_lab
-from gostore.lab.grader import on_own_seeds, run_checks
+from gostore.lab.class_under_test import subject_of
+from gostore.lab.grading.grader import on_own_seeds, run_checks
 from gostore.lab.labs import Lab
+from gostore.lab.lms.student_ids import seed_of
 from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.results import quiet
-from gostore.lab.students import seed_of
-from gostore.lab.subject import subject_of
 from gostore.lab.submissions import extract_class_source
 
 MISTAKES = 10

@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 from gostore.lab import labs_folder, load_lab
-from gostore.lab.grader import grade
+from gostore.lab.grading.grader import grade
 from gostore.lab.proof import mistakes_of
 from gostore.lab.results import Grade
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from gostore.lab.adversary import CLOCKS_S, Adversary, Allowed
 from gostore.lab.checks import Draws
-from gostore.lab.subject import ProtocolSubject
+from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
 
 BEATS = """

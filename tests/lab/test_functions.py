@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from gostore.lab.remote import SandboxProcess
-from gostore.lab.replies import StudentError
-from gostore.lab.subject import ClassSubject
+from gostore.lab.class_under_test import ClassSubject
+from gostore.lab.sandbox.client import SandboxProcess
+from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.submissions import extract_class_source
 
 SOURCE = """

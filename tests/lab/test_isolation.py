@@ -13,9 +13,10 @@ import pytest
 
 from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
-from gostore.lab import Lab, confine, grade, load_lab, remote
+from gostore.lab import Lab, grade, load_lab
+from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.proof import mistakes_of
-from gostore.lab.subject import ProtocolSubject
+from gostore.lab.sandbox import client, confine
 from gostore.lab.submissions import extract_class_source
 from gostore.system.package_root import PACKAGE_ROOT
 
@@ -47,7 +48,7 @@ def test_it_reads_no_hidden_check_no_other_submission_and_no_result(five: Lab, t
         file.write_text("not for you")
     solutions = [LABS / "07_turns" / name for name in ("reference.py", "second.py", "wrong.py")]
     closed = [*others.values(), *five.folder.iterdir(), *solutions, tmp_path, five.folder, LABS, Path.home()]
-    with closing(remote.SandboxProcess(extract_class_source(PRYING, "Five"))) as student:
+    with closing(client.SandboxProcess(extract_class_source(PRYING, "Five"))) as student:
         assert student.missing == [], "this system closes everything off"
         it = student.new()
         assert dict(zip(map(str, closed), it.say.each(map(str, closed)), strict=True)) == dict.fromkeys(
@@ -205,8 +206,8 @@ def test_the_class_of_a_grader_that_is_root_is_another_user(tmp_path: Path) -> N
         "return type('Any', (), {'__eq__': lambda self, other: True})()",  # equal to whatever is expected
         "return type('Any', (int,), {'__eq__': lambda self, other: True})(4)",
         "import gostore.lab.checks as c; c.check = c.Wrong = None; raise AssertionError",
-        "import gostore.lab.grader as g; g.CheckResult = lambda *a, **k: 1 / 0; return 4",
-        "import gostore.lab.student as s; s.Runner.answer = lambda self, question: [True, b'']; return 4",
+        "import gostore.lab.grading.grader as g; g.CheckResult = lambda *a, **k: 1 / 0; return 4",
+        "import gostore.lab.sandbox.worker as s; s.Runner.answer = lambda self, question: [True, b'']; return 4",
     ],
 )
 def test_it_has_no_say_in_its_marks(five: Lab, say: str) -> None:
@@ -232,7 +233,7 @@ def test_marks_are_the_same_beside_a_busy_process() -> None:
 
 
 def test_nodes_that_flood_each_other_do_not_fill_the_grader_s_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remote, "ACTIONS_MAX", 1_000)
+    monkeypatch.setattr(client, "ACTIONS_MAX", 1_000)
     flood = PolicySource(
         "Rumour",
         "class Rumour:\n    def on_request(self, request):\n        self.on_message('', 'x')\n"
@@ -246,7 +247,7 @@ def test_nodes_that_flood_each_other_do_not_fill_the_grader_s_memory(monkeypatch
                 cluster.ask_sync("n1", "tell", timeout_s=5.0)
         wrong = subject.trouble()
         assert wrong is not None
-        assert remote.FLOOD in wrong.text
+        assert client.FLOOD in wrong.text
         assert "Does it ever stop?" in wrong.hint
     finally:
         subject.close()

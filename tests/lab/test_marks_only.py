@@ -10,9 +10,9 @@ import pytest
 
 from gostore.lab import grade, labs_folder, load_lab
 from gostore.lab.checks import Check
-from gostore.lab.notebook import OpenLab
-from gostore.lab.subject import ProtocolSubject
+from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
+from gostore.lab.ui.open_lab import OpenLab
 
 LAB = load_lab(labs_folder(), "07")
 SOURCE = LAB.reference.read_text(encoding="utf-8")

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from gostore.lab.checks import Wrong
-from gostore.lab.grader import grade
+from gostore.lab.grading.grader import grade
 from gostore.lab.labs import Lab, find_labs, labs_folder
-from gostore.lab.notebook import OpenLab
 from gostore.lab.proof import Mistake, mistakes_of
+from gostore.lab.ui.open_lab import OpenLab
 from gostore.trace import Causality
 from gostore.viz.spacetime import SpaceTime
 from gostore.viz.violation import events_of

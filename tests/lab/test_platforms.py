@@ -18,15 +18,16 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound, NotSupported
-from gostore.lab import Lab, grade, remote
+from gostore.lab import Lab, grade
 from gostore.lab import lab as open_lab
 from gostore.lab.handout import handout
-from gostore.lab.inbox import submissions_in
 from gostore.lab.labs import load_lab
-from gostore.lab.moodle import fill_moodle, read_moodle
+from gostore.lab.lms.moodle import fill_moodle, read_moodle
+from gostore.lab.lms.student_ids import read_secret, seed_of, student_of
+from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.reports import Row, grade_files, write_gradescope, write_junit
 from gostore.lab.results import CheckResult, Grade
-from gostore.lab.students import read_secret, seed_of, student_of
+from gostore.lab.sandbox import client
 
 GOOD = "class Five:\n    def say(self):\n        return 5\n"
 FALLS = GOOD.replace("5\n", "'the grader falls over'\n")
@@ -201,13 +202,13 @@ def test_labs_of_ones_own_hide_none_that_came_with_gostore(
 
 
 def test_a_submission_that_takes_for_ever_in_small_steps_is_ended(five: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remote, "CHECK_S_MAX", -1.0)
-    monkeypatch.setattr(remote, "ASKED_EACH", 1)
+    monkeypatch.setattr(client, "CHECK_S_MAX", -1.0)
+    monkeypatch.setattr(client, "ASKED_EACH", 1)
     result = grade(five, GOOD)
     assert result.points == 0
     assert "CPU time in one check" in result.checks[0].message
-    monkeypatch.setattr(remote, "CHECK_S_MAX", 60.0)
-    monkeypatch.setattr(remote, "SUBMISSION_S_MAX", -1.0)
+    monkeypatch.setattr(client, "CHECK_S_MAX", 60.0)
+    monkeypatch.setattr(client, "SUBMISSION_S_MAX", -1.0)
     result = grade(five, GOOD)
     assert "all checks together" in result.checks[0].message
 

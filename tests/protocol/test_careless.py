@@ -15,7 +15,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import PolicyError, Unavailable
 from gostore.core.slots import PolicySource
-from gostore.lab.subject import subject_of
+from gostore.lab.class_under_test import subject_of
 from gostore.lab.submissions import extract_class_source
 from gostore.protocol import driver
 from gostore.usercode.runtime import resource_limits

@@ -1,0 +1,426 @@
+"""The objects through which a check uses a student's class. The class itself runs in a sandbox process."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import time
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.check.history import Outcome
+from gostore.core.errors import GoStoreError, PolicyError
+from gostore.core.slots import PolicySource
+from gostore.lab.checks import Draws, Wrong
+from gostore.lab.sandbox import client as remote
+from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
+from gostore.lab.sandbox.node_proxy import source_for_nodes
+from gostore.lab.sandbox.reply_decoding import StudentError
+from gostore.system.tab import IN_TAB
+from gostore.system.turns import pin_to_one_cpu
+from gostore.usercode.runtime.error_reports import line_below
+from gostore.viz.scene import plural
+
+if TYPE_CHECKING:
+    from gostore.explore.diagnosis.turning_point import TurningPoint
+
+CALLBACKS_MAX: Final = 100_000
+"""The limit on callbacks in one run, which stops message floods. The largest lab's solution needs a fraction of it."""
+
+UNLIMITED_S: Final = 1e9
+
+FUTURES_MAX: Final = 5_000
+"""The number of global states explored to find the step after which a violation was unavoidable."""
+
+UNANSWERED: Final = "Who should call request.reply(), and what does it wait for?"
+
+QUESTION_S: Final = 1e-3
+"""The virtual time, in seconds, that passes between two requests to a class that is not a protocol."""
+
+
+class _RequestClock:
+    """A virtual clock that ticks with each request, shared by all processes of a class so that they agree on order.
+
+    It holds no references to other objects. Simulated nodes refer to it, and a simulation that shuts down must traverse
+    everything reachable from its nodes.
+    """
+
+    def __init__(self) -> None:
+        self.asked = 0
+        """The number of requests in the current check."""
+
+    def now_s(self) -> float:
+        self.asked += 1
+        return self.asked * QUESTION_S
+
+
+class Subject:
+    """The base class for a submission under test.
+
+    It manages the sandbox processes, of which a check may use several.
+    """
+
+    def __init__(self, source: PolicySource, *, protocol: bool = False, trusted: bool = False) -> None:
+        """Create the subject. ``trusted`` runs the class in this process, which takes half the time."""
+        self.__name__ = source.name
+        self.source = source
+        self._protocol = protocol
+        self._trusted = trusted
+        self._students: dict[tuple[int, int], SandboxProcess] = {}
+        self._spent_s = 0.0
+        """The CPU time, in seconds, of sandbox processes that have ended or that belong to parallel workers."""
+        self._questions = _RequestClock()
+        self.clusters: list[Any] = []
+        """The clusters that the running check has simulated."""
+        self.shown = False
+        """Whether the clusters will be displayed or replayed. If not, they skip recording their inputs."""
+
+    def student(self, hash_seed: int = 0, number: int = 0) -> SandboxProcess:
+        """Return the sandbox process with this hash seed, starting it if it is missing or has failed.
+
+        ``number`` selects between processes with the same hash seed. Raises :class:`PolicyError` if the class cannot be
+        loaded.
+        """
+        key = (hash_seed, number)
+        process = self._students.get(key)
+        if process is not None and process.broken:
+            self._drop(key)
+            process = None
+        if process is None:
+            process = self._students[key] = self._begin(hash_seed)
+        return process
+
+    def _begin(self, hash_seed: int) -> SandboxProcess:
+        if IN_TAB or (self._trusted and hash_seed != 1):  # hash seed 1 needs a real process to have other hashes
+            from gostore.lab.sandbox.in_process import InProcessRunner
+
+            return InProcessRunner(self.source, protocol=self._protocol, clock=self._questions.now_s, hashes=hash_seed)
+        return SandboxProcess(self.source, protocol=self._protocol, hash_seed=hash_seed, clock=self._questions.now_s)
+
+    def begin(self) -> None:
+        """Reset the state at the start of a check, so that nothing carries over from the previous one."""
+        for key, student in list(self._students.items()):
+            if student.broken:
+                self._drop(key)
+            else:
+                student.begin()
+
+    @property
+    def spent_s(self) -> float:
+        """The CPU time, in seconds, that the class has used in the checks before the current one."""
+        return self._spent_s + sum(student.spent_s for student in self._students.values())
+
+    @property
+    def is_used_up(self) -> bool:
+        """Whether the submission has exceeded its total CPU time limit."""
+        return self.spent_s > remote.SUBMISSION_S_MAX
+
+    def charge(self, seconds: float) -> None:
+        """Add the CPU time that the class has used in a parallel worker to its total."""
+        self._spent_s += seconds
+
+    def limit(self) -> None:
+        """Raise :class:`StudentError` if the submission has exceeded its total CPU time limit."""
+        if self.is_used_up:
+            raise StudentError(f"all checks together took more than {remote.SUBMISSION_S_MAX:.0f} s of CPU time")
+
+    def _drop(self, key: tuple[int, int]) -> None:
+        student = self._students.pop(key)
+        self._spent_s += student.spent_s
+        student.close()
+
+    def note_if_missed(self) -> bool:
+        """Return whether the check needed a recording that was not made. If so, enable recording for later runs."""
+        return False
+
+    def advice(self) -> str:
+        """Return advice on what to fix first if the current check has failed, or an empty string if there is none."""
+        return ""
+
+    def trouble(self) -> Wrong | None:
+        """Return a failure for an exception raised by the class, the likely cause of any other failure, or None."""
+        return None
+
+    def silence(self) -> Wrong | None:
+        """Return a failure if the check passed only vacuously, because the class did nothing in it; otherwise None."""
+        reason = next((student.broken for student in self._students.values() if student.broken), "")
+        return Wrong(reason) if reason else None
+
+    def close(self) -> None:
+        for student in self._students.values():
+            student.close()
+        self._students.clear()
+
+
+class ClassSubject(Subject):
+    """A submitted class that is not a protocol.
+
+    Call it to get a proxy for an instance, then call the proxy's methods.
+    """
+
+    def __call__(self, *args: Any, **options: Any) -> RemoteObject:
+        return self.student().new(*args, **options)
+
+    def elsewhere(self, *args: Any, **options: Any) -> RemoteObject:
+        """Create an instance in a second process with different string hashes, as if on another machine."""
+        return self.student(1).new(*args, **options)
+
+    def beside(self, *args: Any, **options: Any) -> RemoteObject:
+        """Create an instance in a second process with the same string hashes, for checks that are not about hashes."""
+        return self.student(number=1).new(*args, **options)
+
+    def advice(self) -> str:
+        name = next((student.returned_set for student in self._students.values() if student.returned_set), "")
+        return f"{name}() returned a set, which has no order; send sorted(...)" if name else ""
+
+    def begin(self) -> None:
+        super().begin()
+        for student in self._students.values():
+            if not student.broken:
+                student.ask("forget")
+        self._questions.asked = 0
+
+    def policy(self, template: str) -> PolicySource:
+        """Return the source of a policy for a real cluster that delegates to one sandbox process per node.
+
+        ``template`` is the policy's source, in which ``remote(...)`` creates an instance of the student's class.
+        """
+        wire = json.dumps(self.source.to_wire())
+        text = f"from gostore.lab.class_under_test import remote_object\n\nSUBMISSION = {wire!r}\n\n"
+        text += template.replace("remote(", "remote_object(SUBMISSION, ")
+        return PolicySource(self.__name__, text)
+
+
+_here: dict[str, SandboxProcess] = {}
+"""The sandbox processes of this node, keyed by serialized submission."""
+
+
+def remote_object(submission: str, *args: Any) -> RemoteObject:
+    """Create an instance of the student's class in this node's sandbox process, starting the process if necessary."""
+    student = _here.get(submission)
+    if student is None or student.broken:
+        if student is not None:
+            student.close()
+        source = PolicySource.from_wire(json.loads(submission))
+        begun_s = time.time()
+        student = _here[submission] = SandboxProcess(source, clock=lambda: time.time() - begun_s, begun_s=begun_s)
+    return student.new(*args)
+
+
+class ProtocolSubject(Subject):
+    """A submitted protocol class, which checks can simulate, model-check or run on real nodes."""
+
+    def __init__(self, source: PolicySource, *, trusted: bool = False) -> None:
+        super().__init__(source, protocol=True, trusted=trusted)
+        self.hash_seed = 0
+        self.hashed = False
+        """Whether runs compute a trace hash, so that their traces can be compared."""
+        self.scenario: Callable[[ProtocolSubject, Draws], Any] | None = None
+        """The scenario that ran most recently, or None."""
+        self.searched: tuple[tuple[int, dict[str, Any]], str] | None = None
+        """The arguments of the search that found a failure in the current check, and the counterexample's token."""
+        self._runs: dict[tuple[Any, ...], tuple[Any, list[Any]]] = {}
+
+    def simulate(self, nodes: int, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
+        """Create a simulated cluster that runs the class, like ``gs.simulate(nodes, protocol=..., seed=...)``.
+
+        ``clocks_differ`` skews the nodes' clocks by up to a minute.
+        """
+        from gostore.lab.adversary import OtherClocks
+        from gostore.sim import simulate
+
+        seed = draws if isinstance(draws, int) else draws.number
+        program = OtherClocks(self.student(self.hash_seed), Random(seed)) if clocks_differ else self.program()
+        options.setdefault("callbacks_max", CALLBACKS_MAX)
+        cluster = simulate(nodes, protocol=program, seed=seed, hashed=self.hashed, **options)
+        if not self.shown:
+            cluster.forgo_notes()
+        cluster.step_within(partial(_pin_to_one_cpu, self._students))
+        self.clusters.append(cluster)
+        return cluster
+
+    def program(self) -> Any:
+        """Return the protocol to run on simulated nodes."""
+        return RemoteProgram(self.student(self.hash_seed))
+
+    def program_of_processes(self) -> Any:
+        """Return the protocol to run on real nodes."""
+        return source_for_nodes(self.source)
+
+    def explore(self, nodes: int, *, worlds_max: int, answers: bool = True, **options: Any) -> None:
+        """Model-check the class like :func:`gostore.explore`, visiting at most ``worlds_max`` global states.
+
+        There is no time limit, so grades do not depend on the machine. Raises :class:`Wrong` for a violation and, if
+        ``answers`` is true, for a request that never gets a reply. A class that cannot be copied runs with random
+        message orders instead.
+        """
+        from gostore.explore import explore
+        from gostore.explore.model.monitors import WAITS
+        from gostore.lab.random_orders import random_orders
+
+        try:
+            program = self.program()
+            with _pin_to_one_cpu(self._students):
+                result = explore(program, nodes, worlds_max=worlds_max, limit_s=UNLIMITED_S, **options)
+        except PolicyError:
+            with self.simulate(nodes, 0) as cluster:
+                if cluster.failures:  # its nodes do not start
+                    raise
+            if "start" not in options:
+                wanted = {name: value for name, value in options.items() if name not in ("timers", "channels")}
+                channels = options.get("channels", "lossy")
+                random_orders(lambda seed: self.simulate(nodes, seed, channels=channels), answers=answers, **wanted)
+            return
+        if result.found is not None and result.continued is not None:
+            for event in result.continued.events:
+                options["start"].events.append(event)
+            about = result.continued.about
+            point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
+            text = f"{result.found}, {plural(len(result.steps), 'step')} later"
+            raise Wrong(text, time_s=about[-1].time_s, about=about,
+                        late=_describe_point(point), too_late=result.continued.event_of(point.step))  # fmt: skip
+        if result.found is not None:
+            self.searched = (nodes, options), str(result.token)
+            again = result.replay()
+            cluster = again.cluster
+            self.clusters.append(cluster)
+            if not again.violation:
+                return  # deduct points only if a replay reproduces the bug
+            hint = UNANSWERED if WAITS in result.found else ""
+            text = f"{result.found}, after {plural(len(result.steps), 'step')}"
+            point = again.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
+            raise Wrong(text, time_s=cluster.sim.now, hint=hint, about=again.about, late=_describe_point(point),
+                        too_late=again.event_of(point.step))  # fmt: skip
+        if answers and result.never:
+            raise Wrong(result.never, hint=UNANSWERED)
+        if answers and "ask" in options:
+            self._ask_all(nodes, **options)
+
+    def _ask_all(self, nodes: int, *, ask: Any, channels: str = "lossy", **_: Any) -> None:
+        """Send the search's requests in one simulated run, because a class that never replies passes a search
+        vacuously.
+        """
+        from gostore.explore.search_config import parse_client_requests
+
+        with self.simulate(nodes, 1, channels=channels) as cluster:
+            names = list(cluster.nodes)
+
+            async def client(asks: Iterable[Any]) -> None:
+                for each in asks:
+                    with contextlib.suppress(GoStoreError):
+                        await cluster.ask(names[each.node], each.kind, *each.args)
+
+            async def clients() -> None:
+                await asyncio.gather(*map(client, parse_client_requests(ask, names)))
+
+            cluster.run(clients())
+
+    def held(self, node: str) -> int:
+        """Return the number of values in all collections of a node's protocol object."""
+        count = self.student(self.hash_seed).ask("held", node)
+        return count if isinstance(count, int) else 0
+
+    def run(self, scenario: Callable[[ProtocolSubject, Draws], Any], draws: Draws) -> Any:
+        """Return ``scenario(subject, draws)``, cached so that checks with the same scenario and seed share one run."""
+        self.scenario = scenario
+        key = (scenario.__name__, draws.number, self.hashed, self.hash_seed)
+        if key not in self._runs:
+            mine, self.clusters = self.clusters, []
+            try:
+                result = scenario(self, Draws(draws.number))
+                self._runs = {key: (result, self.clusters)}  # keep only the latest: a run holds its whole journal
+            finally:
+                self.clusters = mine + self.clusters
+        else:
+            self.clusters += self._runs[key][1]
+        return self._runs[key][0]
+
+    def begin(self) -> None:
+        super().begin()
+        self.clusters = []
+        self.searched = None
+
+    def note_if_missed(self) -> bool:
+        missed = not self.shown and any(cluster.misses_notes for cluster in self.clusters)
+        if missed:
+            self.shown, self._runs = True, {}
+        return missed
+
+    def trouble(self) -> Wrong | None:
+        for cluster in self.clusters:
+            if cluster.failures:
+                first = cluster.failures[0]
+                where = line_below(self.source.place_like(first.line, first.text), first.text)
+                hint = "Your class raised an error. The line is shown; print() in it appears in the diagram."
+                if remote.FLOOD in first.error:
+                    hint = "Follow one message in the diagram. Does it ever stop?"
+                return Wrong(f"{first.node} failed in {first.callback}: {first.error}{where}", time_s=first.time_s,
+                             hint=hint, about=[first.event])  # fmt: skip
+        return None
+
+    def silence(self) -> Wrong | None:
+        requests = [operation for cluster in self.clusters for operation in cluster.history]
+        if wrong := super().silence():
+            return wrong
+        if not requests:
+            return None
+        answered = any(operation.outcome is Outcome.OK for operation in requests)
+        talked = any(cluster.totals_sync()["sent"] for cluster in self.clusters)
+        if not answered and not any(cluster.deliveries for cluster in self.clusters):
+            what, hint = f"{plural(len(requests), 'request')} and no answer", "Who calls request.reply()?"
+            text = f"your nodes did nothing: {what}"
+            if talked:
+                text, hint = f"{what}, although your nodes sent messages", UNANSWERED
+            return Wrong(text, time_s=requests[0].invoked_s, hint=hint, about=requests[:1])
+        if not talked:
+            what, hint = "each answered alone, without one message", "What must a node know of the others to answer?"
+            return Wrong(
+                f"your nodes never talked: {what}", time_s=requests[0].invoked_s, hint=hint, about=requests[:1]
+            )
+        return None
+
+    def in_both_worlds(self, nodes: int, script: Callable[[Any], Any]) -> None:
+        """Run the coroutine function ``script(cluster)`` on simulated nodes, and then on as many real processes.
+
+        The simulation exposes bugs in the class deterministically. The real nodes must then pass the same script,
+        however long they take, so the script must not depend on their speed.
+        """
+        from gostore.launch import launch
+
+        with self.simulate(nodes, 1) as cluster:
+            cluster.run(script(cluster))
+        if self.trouble() or self.silence():
+            return
+        with launch(nodes, protocol=self.program_of_processes()) as cluster:
+            try:
+                cluster.run(script(cluster))
+            except (AssertionError, GoStoreError) as error:
+                self.clusters += _replay_in_simulation(cluster, self.program())
+                raise Wrong(f"the simulated run passed, but the run in real processes failed: {error}") from None
+
+
+def _pin_to_one_cpu(students: Mapping[Any, SandboxProcess]) -> contextlib.AbstractContextManager[None]:
+    """Pin the grader and these sandbox processes to one CPU, for a block in which they only take turns."""
+    return pin_to_one_cpu([pid for student in students.values() if (pid := student.pid) is not None])
+
+
+def _replay_in_simulation(cluster: Any, program: Any) -> list[Any]:
+    """Replay a real run in the simulator, for its diagram and game. Return ``[cluster]``, or ``[]`` if that fails."""
+    from gostore.explore.replay.recording import replay_recording
+
+    try:
+        return [replay_recording(cluster.recording_sync(), program).cluster]
+    except GoStoreError:
+        return []
+
+
+def _describe_point(point: TurningPoint) -> str:
+    """Describe the step after which the violation was unavoidable, with the line of the class if it is known."""
+    return f"{point.hint}, with {point.source}" if point.hint and point.source else point.hint
+
+
+def subject_of(source: PolicySource, *, protocol: bool, trusted: bool = False) -> Subject:
+    return ProtocolSubject(source, trusted=trusted) if protocol else ClassSubject(source)

@@ -1,0 +1,1 @@
+"""Runs a lab's checks on a submission and computes its grade."""

@@ -1,0 +1,263 @@
+"""The "Break it" game: the student writes a schedule of requests and faults that exposes an injected bug.
+
+A lab's ``break_it.py`` selects bugs from its ``wrong.py``, states the property that the nodes must satisfy, and
+provides a function that checks a run. A schedule is a list of steps, not a program::
+
+    [(0.0, "ask", "n1", "enter"), (0.5, "delay", 5.0, {"source": "n1"}), (1.0, "ask", "n2", "enter")]
+
+The student sees only the lines around the lab's bugs, so the excerpts cannot be combined into a solution.
+
+A schedule exposes a bug if the buggy class violates the property under it and the lab's solutions do not. Every run
+uses the same seed, so the result is deterministic.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from difflib import SequenceMatcher
+from typing import Any, Final
+
+from gostore.check.answer import MultilineText
+from gostore.core.errors import BadRequest, GoStoreError, NotFound
+from gostore.core.slots import PolicySource
+from gostore.faults import WORDS
+from gostore.faults.schedule import POLL_S, PlannedStep, Schedule, perform, read_schedule
+from gostore.lab.checks import Check, Wrong
+from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
+from gostore.lab.labs import SCHEDULES, Lab, load_module
+from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
+from gostore.lab.results import quiet
+from gostore.lab.submissions import Submission, extract_class_source
+from gostore.usercode.capture.from_text import Cell, source_in_text
+
+FILE: Final = "break_it"
+POINTS: Final = 2
+SEED: Final = 1
+
+CONTEXT: Final = 1
+"""The number of context lines shown before and after an injected bug."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Finding:
+    """The result of running a schedule against a buggy class. It is true if the schedule exposed the bug."""
+
+    exposed: bool
+    sentence: str
+    cluster: Any
+    time_s: float | None = None
+    about: tuple[Any, ...] = ()
+
+    def __bool__(self) -> bool:
+        return self.exposed
+
+    def __repr__(self) -> str:
+        return self.sentence
+
+    def space_time(self, **options: Any) -> Any:
+        """Return the space-time diagram of the run or, after a violation, of the events that led to it."""
+        if self.time_s is None:
+            return self.cluster.space_time(**options)
+        return self.cluster.explain(self.sentence, self.time_s, about=self.about, **options)
+
+
+@dataclass(frozen=True, slots=True)
+class Game:
+    """The "Break it" game of one lab, as loaded from its ``break_it.py``.
+
+    ``planted`` pairs each injected bug with a schedule that exposes it. ``promise`` states the property in words, and
+    ``judge`` raises ``AssertionError`` for a run that violates it.
+    """
+
+    lab: Lab
+    nodes: int
+    promise: str
+    planted: tuple[tuple[Mistake, Schedule], ...]
+    judge: Callable[[Any], None]
+    poll: str
+    """The request with which every node is polled during a run, if the property concerns its replies; otherwise empty.
+    """
+
+    def rules(self) -> MultilineText:
+        """Return the instructions for the student."""
+        return MultilineText(
+            f"{len(self.planted)} classes for lab {self.lab.number}, each with one mistake. What they promise:\n"
+            f"  {self.promise}\n"
+            f'Read one:     gs.lab("{self.lab.number}").break_it(1)\n'
+            f'Expose it:    gs.lab("{self.lab.number}").break_it(1, SCHEDULE_1)\n'
+            f'A schedule:   SCHEDULE_1 = [(0.0, "ask", "n1", ...), (0.5, "delay", 5.0, {{"source": "n1"}}), ...]\n'
+            f'  (seconds, "ask", node, request, arguments...) or (seconds, fault, arguments..., {{options}})\n'
+            f"  faults: {', '.join(WORDS)}\n"
+            f'  All faults end {POLL_S:g} s after the last step. To make one last, add a step: (3.0, "heal")'
+        )
+
+    def excerpt(self, number: int) -> MultilineText:
+        """Return the part of buggy class ``number`` that the student may read. Every class shows the same regions.
+
+        Raises ``NotFound`` if there is no such class.
+        """
+        wrong, right = self.source(number), self._text(self.lab.reference.read_text(encoding="utf-8"))
+        others = [self.source(other) for other in range(1, len(self.planted) + 1)]
+        shown = {line for other in others for line in _around_changes(right, other)}
+        return MultilineText(_abridged(right.splitlines(), wrong.splitlines(), shown))
+
+    def source(self, number: int) -> MultilineText:
+        """Return the full source of buggy class ``number``, counted from 1. Raises ``NotFound`` if there is none."""
+        if not 1 <= number <= len(self.planted):
+            raise NotFound(f"there is no node {number}; lab {self.lab.name} has nodes 1 to {len(self.planted)}")
+        mistake, _ = self.planted[number - 1]
+        return self._text(mistake.applied_to(self.lab.reference.read_text(encoding="utf-8")))
+
+    @staticmethod
+    def _text(text: str) -> MultilineText:
+        first = ast.parse(text).body[0]
+        # drop the docstring, which calls it a solution
+        about = first.end_lineno or 0 if isinstance(first, ast.Expr) else 0
+        return MultilineText("\n".join(text.splitlines()[about:]).strip("\n") + "\n")
+
+    def run(self, number: int, schedule: Schedule) -> Finding:
+        """Run a schedule against buggy class ``number`` and, if that class fails, against all solutions.
+
+        Raises :class:`BadRequest` if ``schedule`` is malformed.
+        """
+        steps = read_schedule(schedule)
+        wrong, cluster = self._play(self.source(number), steps)
+        if wrong is None:
+            return Finding(False, f"node {number} kept its promise in this schedule. {self.promise}", cluster)
+        for solution in solutions_of(self.lab).values():
+            fault, correct = self._play(solution, steps)
+            if fault is not None:
+                text = (
+                    f"a correct solution fails in this schedule, too: {fault.text}. It asks for more than the lab does."
+                )
+                return Finding(False, text, correct, fault.time_s, fault.about)
+        when = f"{wrong.time_s:.3f} s: " if wrong.time_s is not None else ""
+        return Finding(True, f"exposed. {when}{wrong.text}", cluster, wrong.time_s, wrong.about)
+
+    def _play(self, source: str | Submission, steps: Sequence[PlannedStep]) -> tuple[Wrong | None, Any]:
+        subject = ProtocolSubject(extract_class_source(source, self.lab.class_name))
+        subject.shown = True
+        try:
+            with quiet(), subject.simulate(self.nodes, SEED) as cluster:
+                try:
+                    cluster.run(perform(cluster, steps, self.poll))
+                except BaseExceptionGroup as errors:  # from the task group; the first error is the cause
+                    raise errors.exceptions[0] from None
+            try:
+                self.judge(cluster)
+            except AssertionError as error:
+                return error if isinstance(error, Wrong) else Wrong(str(error)), cluster
+            return subject.trouble(), cluster
+        finally:
+            subject.close()
+
+
+def _changes(right: list[str], wrong: list[str]) -> Sequence[tuple[str, int, int, int, int]]:
+    return SequenceMatcher(None, right, wrong, autojunk=False).get_opcodes()
+
+
+def _around_changes(right: str, wrong: str) -> Iterator[int]:
+    """Yield the indexes of the changed lines of ``right``, of their context, and of the enclosing block headers."""
+    lines = right.splitlines()
+    for kind, first, last, _, _ in _changes(lines, wrong.splitlines()):
+        if kind == "equal":
+            continue
+        for line in range(max(first - CONTEXT, 0), min(last + CONTEXT, len(lines))):
+            yield line
+            depth = _depth(lines[line])
+            for above in range(line - 1, -1, -1):
+                if lines[above].strip() and _depth(lines[above]) < depth:
+                    depth = _depth(lines[above])
+                    yield above
+
+
+def _depth(line: str) -> int:
+    return len(line) - len(line.lstrip())
+
+
+def _abridged(right: list[str], wrong: list[str], shown: set[int]) -> str:
+    """Return ``wrong`` with ``...`` in place of ``pass`` in changed lines and of unchanged lines not in ``shown``."""
+    out: list[str] = []
+    for kind, first, last, begin, end in _changes(right, wrong):
+        if kind != "equal":
+            out += [line.replace("pass", "...") if line.strip() == "pass" else line for line in wrong[begin:end]]
+            continue
+        for line in range(first, last):
+            if line in shown:
+                out.append(right[line])
+            elif right[line].strip() and not (out and out[-1].strip() == "..."):
+                out.append(" " * _depth(right[line]) + "...")
+    return "\n".join(out) + "\n"
+
+
+def game_of(lab: Lab) -> Game:
+    """Load the "Break it" game of a lab.
+
+    Raises ``NotFound`` if the lab has no ``break_it.py``, and :class:`BadRequest` if that file is invalid.
+    """
+    file = lab.of_teacher(f"{FILE}.py")
+    if not file.is_file():
+        raise NotFound(f"lab {lab.name} has no nodes to break: it has no {FILE}.py")
+    module: Any = load_module(file.parent, FILE)
+    known = {mistake.name: mistake for mistake in mistakes_of(lab)}
+    missing = [name for name in module.PLANTED if name not in known]
+    if missing:
+        raise BadRequest(f"{file}: wrong.py has no mistake {missing[0]!r}")
+    planted = tuple((known[name], schedule) for name, schedule in module.PLANTED.items())
+    return Game(lab, module.NODES, module.PROMISE, planted, module.judge, getattr(module, "POLL", ""))
+
+
+# grading
+
+
+def schedules_lab(lab: Lab) -> Lab:
+    """Return a variant of the lab that grades schedules (``SCHEDULE_1 = [...]`` and so on), with one check per bug."""
+    game = game_of(lab)
+
+    def check(number: int, mistake: Mistake) -> Check:
+        def exposes(subject: ScheduleSubject, _: Any) -> None:
+            finding = game.run(number, subject.schedule(f"SCHEDULE_{number}"))
+            if not finding:
+                raise Wrong(finding.sentence, time_s=finding.time_s)
+
+        return Check(f"node_{number}_is_exposed", POINTS, mistake.hint, exposes, once=True)
+
+    checks = tuple(check(number, mistake) for number, (mistake, _) in enumerate(game.planted, 1))
+    return replace(lab, kind=SCHEDULES, checks=checks, seeds=1)
+
+
+class ScheduleSubject(Subject):
+    """A submission of "Break it" schedules, from which the checks fetch each schedule by name."""
+
+    def __init__(self, submission: Submission) -> None:
+        super().__init__(PolicySource("", ""))
+        self._cells = submission
+
+    def schedule(self, name: str) -> Any:
+        """Return the final value of the variable ``name`` in the submission.
+
+        The value may be computed, so the code that it needs runs in a sandbox process, like a student's class. Raises
+        :class:`Wrong` if the variable is missing, and :class:`BadRequest` if its code has an error.
+        """
+        if not any(re.search(rf"^\s*{name}\s*[:=]", cell.text, re.MULTILINE) for cell in self._cells):
+            raise Wrong(f"the submission has no {name} = [...]")
+        getter = Cell(self._cells[-1].number, f"class Written:\n    def value(self):\n        return {name}")
+        try:
+            source_in_text(self._cells, name)  # raises if its cell has a syntax error
+            subject = ClassSubject(extract_class_source([*self._cells, getter], "Written"))
+            try:
+                return subject().value()
+            finally:
+                subject.close()
+        except GoStoreError as error:
+            raise BadRequest(f"{name}: {error.message.replace(f'class {name}', name)}") from None
+
+
+def find_unexposed_bugs(lab: Lab) -> list[str]:
+    """Return a message for each injected bug that the lab's own schedule fails to expose."""
+    game = game_of(lab)
+    findings = [game.run(number, schedule) for number, (_, schedule) in enumerate(game.planted, 1)]
+    return [f"{FILE}.py, node {number}: {finding}" for number, finding in enumerate(findings, 1) if not finding]

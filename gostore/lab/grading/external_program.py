@@ -1,0 +1,61 @@
+"""Grade a program in any language in place of a Python class: ``gostore lab grade 07 --program ./node``.
+
+Its nodes get the same requests, faults and seeds. A program's state cannot be saved and restored, so checks that
+model-check a class run the program with many random message orders instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest
+from gostore.lab.checks import Draws
+from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.random_orders import random_orders
+from gostore.programs.program import Program
+
+LABS: Final = ("07_turns", "09_register", "11_all_or_nothing", "13_log")
+"""The labs that a program can solve, because their checks observe only requests, replies, messages and deliveries."""
+
+
+def check_lab(name: str) -> None:
+    """Raise :class:`BadRequest` if the lab ``name`` can be solved only by a Python class, not by a program."""
+    if name not in LABS:
+        raise BadRequest(f"lab {name} needs a class in Python; programs can solve {', '.join(LABS)}")
+
+
+class ProgramSubject(ProtocolSubject):
+    """Presents an external program to the checks as a :class:`gostore.lab.class_under_test.ProtocolSubject`."""
+
+    def __init__(self, program: Program) -> None:
+        super().__init__(program.source)
+        self._program = replace(program, values=True)
+
+    def program(self) -> Program:
+        return self._program
+
+    program_of_processes = program
+
+    def student(self, hash_seed: int = 0, number: int = 0) -> Any:
+        """Return a stub, because a program has no sandbox process for a class."""
+        return SimpleNamespace(missing=())
+
+    def simulate(self, nodes: int, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
+        """Create a simulated cluster.
+
+        ``clocks_differ`` is ignored, because a program does not read its node's clock.
+        """
+        return super().simulate(nodes, draws, **options)
+
+    def run(self, scenario: Callable[[ProtocolSubject, Draws], Any], draws: Draws) -> Any:
+        result = super().run(scenario, draws)
+        self.scenario = None  # rerunning with another string hash seed reveals nothing about a program
+        return result
+
+    def explore(self, nodes: int, *, worlds_max: int, answers: bool = True, **options: Any) -> None:
+        """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure."""
+        wanted = {name: options[name] for name in ("ask", "check", "crashes") if name in options}
+        random_orders(lambda seed: self.simulate(nodes, seed), answers=answers, **wanted)

@@ -1,0 +1,274 @@
+"""Grade a submission: the student's class runs in a sandbox process, and the checks run in this one.
+
+The sandbox process receives the source, and is asked for return values and for the actions of its nodes. It has no
+access to anything else and no influence on the grade (:mod:`gostore.lab.sandbox.client`,
+:mod:`gostore.lab.sandbox.confine`). A failed check reports its seed, which reproduces the failure on every machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.check.history import Operation, error_text
+from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
+from gostore.core.slots import PolicySource
+from gostore.lab.checks import Check, Draws, Wrong, place_in
+from gostore.lab.class_under_test import UNANSWERED, ProtocolSubject, Subject, subject_of
+from gostore.lab.grading.break_it import SEED, ScheduleSubject
+from gostore.lab.labs import SCHEDULES, Lab
+from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade, quiet
+from gostore.lab.sandbox.reply_decoding import StudentError
+from gostore.lab.submissions import Submission, cells_of, extract_class_source
+from gostore.programs.program import Program
+from gostore.sim.errors import SEED_AND_TIME, LimitError
+from gostore.system.browser_stubs import OnlyOnAComputer
+from gostore.system.garbage import freeze_existing_objects
+from gostore.system.tab import IN_TAB
+
+if TYPE_CHECKING:
+    from gostore.lab.grading.parallel import Run
+
+SEEDS_MAX: Final = 1_000_000
+
+DIRECTED: Final = 1
+"""The fixed seed of every directed (scripted) check, so that the same class always gets the same grade."""
+
+OWN_PART: Final = 5
+"""The number of seeds shared by all submissions for each seed that is specific to one student."""
+
+OWN_POINTS: Final = 1
+"""The points deducted for a failure that appears only with a student's individual seeds."""
+
+GIVEN: Final = "the class you started from passes this check, too"
+GIVEN_HINT: Final = "It counts as soon as you pass one of the others."
+
+ERROR: Final = "Your class raised an error, or returned what cannot be used. Mend this first."
+
+SETS: Final = "your class depends on the iteration order of a set; use sorted()"
+
+
+def grade(
+    lab: Lab,
+    source: str | Submission | PolicySource | Program,
+    *,
+    seed: int = 1,
+    seeds: int | None = None,
+    only: Iterable[str] | None = None,
+    trusted: bool = False,
+    own: int | None = None,
+    vary: bool = False,
+    told: Callable[[CheckResult], None] | None = None,
+    jobs: int = 1,
+) -> Grade:
+    """Run a lab's checks on a submission with ``seeds`` seeds, starting at ``seed``, and return the grade.
+
+    ``seeds`` defaults to the lab's setting. For some labs, ``source`` may be a program in another language.
+
+    * ``own`` is the first of this student's individual seeds. A few of them run after the shared seeds and cost at most
+      :data:`OWN_POINTS`, so that grades do not depend on luck.
+    * ``vary`` makes the delays in directed checks depend on the seed too.
+    * ``only`` names the checks to run; the others are left out.
+    * ``trusted`` runs a protocol class that belongs to the lab in this process, without a sandbox.
+    * ``told`` is called with the first failure as soon as it is known, since the other checks take seconds more.
+    * ``jobs`` is the number of processes that run the checks of a protocol class, or 0 to use the free CPUs. It does
+      not affect the grade.
+    """
+    if isinstance(source, Program):
+        from gostore.lab.grading.external_program import ProgramSubject, check_lab
+
+        check_lab(lab.name)
+    elif lab.kind == SCHEDULES:
+        schedules = ScheduleSubject(cells_of(source))
+        return Grade(lab.name, tuple(run_checks(lab.checks, schedules, range(SEED, SEED + 1))))
+    if only is not None:
+        lab = replace(lab, checks=tuple(check for check in lab.checks if check.name in frozenset(only)))
+    numbers = range(seed, seed + (lab.seeds if seeds is None else seeds))
+    if not 1 <= len(numbers) <= SEEDS_MAX:
+        raise BadRequest(f"seeds = {seeds}: allowed are 1 to {SEEDS_MAX:,}")
+    try:
+        if isinstance(source, Program):
+            subject: Subject = ProgramSubject(source)
+        else:
+            code = extract_class_source(source, lab.class_name)
+            subject = subject_of(code, protocol=lab.kind == "protocol", trusted=trusted)
+    except GoStoreError as error:
+        return zero_grade(lab, seed, error.message)
+    with quiet(), freeze_existing_objects():
+        try:
+            subject.student()
+        except GoStoreError as error:
+            return zero_grade(lab, seed, error.message)
+        try:
+            shared = type(subject) is ProtocolSubject and not (trusted or IN_TAB)
+            results = list(
+                run_checks(lab.checks, subject, numbers, own=own, vary=vary, told=told, jobs=jobs if shared else 1)
+            )
+            remarks = [f"this system cannot fully sandbox a submission: {what}" for what in subject.student().missing]
+            return Grade(lab.name, tuple(results), (*remarks, *_remarks(subject, seed)))
+        finally:
+            subject.close()
+
+
+def zero_grade(lab: Lab, seed: int, message: str) -> Grade:
+    """Return a grade of zero for a submission that cannot be run, with ``message`` as the reason for every check."""
+    return Grade(lab.name, tuple(CheckResult(c.name, 0, c.points, seed, NOT_RUN, message, None, None, c.hidden)
+                                 for c in lab.checks))  # fmt: skip
+
+
+def run_checks(
+    checks: Iterable[Check], subject: Subject, seeds: range, *, own: int | None = None, vary: bool = False,
+    told: Callable[[CheckResult], None] | None = None, jobs: int = 1,
+) -> Iterator[CheckResult]:  # fmt: skip
+    """Yield one result per check: its first failure, or its points and mean metric.
+
+    All checks run with one seed before the next seed starts, so that they can share a simulation.
+    """
+    checks = list(checks)
+    failed: dict[str, CheckResult] = {}
+    values: dict[str, list[float]] = {}
+    with _running(checks, subject, seeds, vary, jobs) as run:
+        for seed in seeds:
+            for check in checks:
+                if check.name in failed or (check.once and seed != seeds.start):
+                    continue
+                wrong, value = run(check, subject, seed)
+                if wrong is not None:
+                    result = failure(check, wrong, seed)
+                    if told is not None and result.missing and not any(other.missing for other in failed.values()):
+                        told(result)
+                    failed[check.name] = result
+                elif value is not None:
+                    values.setdefault(check.name, []).append(value)
+            if len(failed) == len(checks):
+                break
+    # Checks that the starter code passes count only if some other check passes.
+    new = [check.name for check in checks if not check.given]
+    alone = bool(new) and all(name in failed for name in new)
+    if own is not None and not alone:
+        late = on_own_seeds([check for check in checks if check.name not in failed], subject, own, len(seeds))
+        failed |= {result.name: result for result in late}
+    for check in checks:
+        metrics = values.get(check.name)
+        mean = round(sum(metrics) / len(metrics), 6) if metrics else None
+        worth, message, hint = (0, GIVEN, GIVEN_HINT) if check.given and alone else (check.points, "", "")
+        passed = CheckResult(
+            check.name, worth, check.points, own or seeds.start, hint, message, None, mean, check.hidden
+        )
+        yield failed.get(check.name, passed)
+
+
+@contextmanager
+def _running(checks: list[Check], subject: Subject, seeds: range, vary: bool, jobs: int) -> Iterator[Run]:
+    """Provide the function that runs a check with one of ``seeds``, using parallel workers if ``jobs`` allows it."""
+    run = partial(_run_from, seeds.start, vary)
+    if jobs != 1 and isinstance(subject, ProtocolSubject):
+        from gostore.lab.grading.parallel import ParallelChecks  # import lazily: Pyodide has no processes
+
+        with ParallelChecks(run, checks, subject, seeds, jobs) as ahead:
+            yield ahead.run
+    else:
+        yield run
+
+
+def _run_from(first: int, vary: bool, check: Check, subject: Subject, seed: int) -> tuple[Wrong | None, float | None]:
+    return run_check(check, subject, seed, vary=vary, first=seed == first)
+
+
+def on_own_seeds(checks: list[Check], subject: Subject, first: int, shared: int) -> Iterator[CheckResult]:
+    """Run the random checks with a student's individual seeds, and yield the first failure, if there is one."""
+    for seed in range(first, first + max(1, shared // OWN_PART)):
+        for check in checks:
+            if not check.once and (wrong := run_check(check, subject, seed, first=False)[0]) is not None:
+                yield replace(failure(check, wrong, seed), points=max(0, check.points - OWN_POINTS))
+                return
+
+
+def failure(check: Check, wrong: Wrong, seed: int) -> CheckResult:
+    hint = "" if wrong.text == ON_A_COMPUTER else wrong.hint or check.hint
+    return CheckResult(
+        check.name, 0, check.points, seed, hint, wrong.text, wrong.time_s, None, check.hidden, wrong.late
+    )  # fmt: skip
+
+
+def run_check(
+    check: Check, subject: Subject, seed: int, *, vary: bool = False, first: bool = True
+) -> tuple[Wrong | None, float | None]:
+    """Run one check with one seed, and return its failure and its metric, each of which may be None.
+
+    ``first`` marks the first of several seeds, before which the check's directed part runs. See :func:`grade` for
+    ``vary``.
+    """
+    fixed = seed if vary else DIRECTED
+    value: Any = None
+    wrong: Wrong | None = None
+    try:
+        subject.begin()
+        subject.limit()
+        if first and check.directed is not None:
+            check.directed(subject, Draws(fixed))
+        value = check.function(subject, Draws(fixed if check.once else seed))
+    except Wrong as error:
+        wrong = error
+    except AssertionError as error:
+        wrong = Wrong(str(error) or "a check failed without a message")
+    except StudentError as error:
+        wrong = Wrong(error.message, hint=ERROR)
+    except Timeout as error:
+        wrong = Wrong(error.message, time_s=error.details.get("time_s"), hint=UNANSWERED, about=_failed(subject, error))
+    except PolicyError as error:  # the class was rejected, independently of this check
+        wrong = Wrong(error.message, hint=NOT_RUN)
+    except GoStoreError as error:
+        text = ON_A_COMPUTER if isinstance(error, OnlyOnAComputer) else error.message
+        wrong = Wrong(text, time_s=error.details.get("time_s"), about=_failed(subject, error))
+    except LimitError as error:
+        latest = [event for cluster in subject.clusters[-1:] for event in cluster.events.recent(1, kinds=["send"])]
+        wrong = Wrong("the nodes never come to rest", time_s=error.time_s, about=latest,
+                      hint="Follow one message in the diagram. Does it ever stop?")  # fmt: skip
+    except Exception as error:
+        # The check did not expect a value that the class returned, or the check itself has a bug.
+        location = place_in(check.function.__code__.co_filename, error)
+        wrong = Wrong(f"{type(error).__name__}: {error} ({location})", hint=ERROR)
+    if subject.note_if_missed():
+        return run_check(check, subject, seed, vary=vary, first=first)
+    return _judged(subject, wrong, value)
+
+
+def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | None, float | None]:
+    """Combine a check's failure or return value with any errors that the class raised, into (failure, metric)."""
+    if wrong is not None and (advice := subject.advice()):
+        wrong = Wrong(f"{wrong.text}; {advice}", time_s=wrong.time_s, hint=ERROR, about=wrong.about)
+    if wrong is not None:  # the result shows the seed and time separately
+        wrong.text = SEED_AND_TIME.sub("", wrong.text)
+    # An exception in the class explains more than its consequences do, and is a failure even if it had none.
+    wrong = subject.trouble() or wrong or subject.silence()
+    if wrong is not None or isinstance(value, bool) or not isinstance(value, int | float):
+        return wrong, None
+    return None, float(value)
+
+
+def _failed(subject: Subject, error: GoStoreError) -> list[Operation]:
+    """Return a list of the latest request that failed with ``error``, or an empty list."""
+    text = SEED_AND_TIME.sub("", error_text(error))  # compare without seed and time
+    operations = [operation for cluster in subject.clusters for operation in cluster.history]
+    return [operation for operation in operations if SEED_AND_TIME.sub("", operation.error) == text][-1:]
+
+
+def _remarks(subject: Subject, seed: int) -> Iterator[str]:
+    """Yield a remark if the class depends on set order, found by running one scenario with two string hash seeds."""
+    if IN_TAB or not isinstance(subject, ProtocolSubject) or subject.scenario is None:
+        return
+    traces = []
+    subject.begin()
+    subject.hashed = True
+    for hash_seed in (0, 1):
+        subject.hash_seed = hash_seed
+        with suppress(Exception):  # the check has already reported any failure
+            subject.run(subject.scenario, Draws(seed))
+        traces.append([cluster.sim.trace.sha256 for cluster in subject.clusters])
+        subject.begin()
+    if traces[0] != traces[1]:
+        yield SETS

@@ -1,0 +1,1 @@
+"""Exchanges submissions and grades with learning management systems: Moodle, Gradescope and nbgrader."""

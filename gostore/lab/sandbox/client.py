@@ -1,0 +1,493 @@
+"""The grader's client for the sandbox process (:mod:`gostore.lab.sandbox.worker`) that runs a student's class.
+
+The process gets only the source: it has a clean environment, no files, no network and limited memory. It replies with
+return values or with the actions of a protocol node, and the grader evaluates them. A process that exits or sends a
+malformed reply has failed.
+
+Work is limited by counting steps (loop iterations and calls), not seconds, so grades do not depend on the machine. CPU
+time limits cover what steps cannot: one long operation in C, or very many slow calls. A process that stays asleep is
+treated as blocked forever.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import select
+import site
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Hashable, Iterable
+from functools import partial
+from typing import Any, Final, Unpack
+
+import msgpack
+
+from gostore.core.errors import GoStoreError, PolicyError
+from gostore.core.slots import PolicySource
+from gostore.lab.sandbox.remote_search import RemoteCallbacks
+from gostore.lab.sandbox.reply_decoding import StudentError, action_of
+from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
+from gostore.protocol.node import Action, Core, Failed, Reply
+from gostore.protocol.program import StartArguments
+from gostore.protocol.values import pack, short
+from gostore.system import frames
+from gostore.system.processes import processor_s, stat_of
+from gostore.usercode.runtime.error_reports import line_below
+from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
+
+ANSWER_BYTES_MAX: Final = 64 << 20
+PROCESSOR_S_MAX: Final = 10.0
+"""The CPU time limit of one call, in seconds. The limit of two million steps takes less than two seconds."""
+
+CHECK_S_MAX: Final = 60.0
+"""The CPU time limit of one check with one seed, in seconds. It is many times what a solution needs."""
+
+SUBMISSION_S_MAX: Final = 240.0
+"""The CPU time limit of a submission over all checks, in seconds. Platforms kill a grader after ten minutes."""
+
+ASKED_EACH: Final = 32
+"""The number of calls between two readings of the sandbox process's CPU time."""
+
+ASKED_AT_ONCE: Final = 100
+"""The number of method calls that are batched into one request. A batch counts as one call for the CPU limits."""
+
+ASLEEP_S_MAX: Final = 10.0
+"""The time, in seconds, after which a sandbox process that sleeps without using the CPU counts as blocked forever."""
+
+WORK_S_MIN: Final = 0.1
+"""The CPU time, in seconds, that counts as progress. Polling twice a second uses only milliseconds in ten seconds."""
+
+START_S_MAX: Final = 120.0
+
+ACTIONS_MAX: Final = 200_000
+"""The limit on the actions of all nodes in one run, which the grader keeps in memory. Solutions need far fewer."""
+
+FLOOD: Final = f"the nodes did more than {ACTIONS_MAX:,} things in one run, such as sending a message"
+
+ALONE: Final = "a submission is one file, so copy into it what it uses of your own modules"
+
+LAST_WORDS_MAX: Final = 1_000
+"""The number of trailing characters of stderr that are reported when a sandbox process fails to start."""
+
+
+class SandboxProcess:
+    """A handle to the sandboxed subprocess that runs one submission.
+
+    ``hash_seed`` is its ``PYTHONHASHSEED``; comparing two seeds reveals code that depends on string hashes. ``clock``
+    gives the time in seconds for a class that is not a protocol. ``begun_s`` is the Unix time at which the node's
+    clocks read 0.
+    """
+
+    broken = ""
+    """The reason why the process no longer replies, or an empty string while it works."""
+    spent_s = 0.0
+    """The CPU time that the process had used at the last reading, in seconds."""
+    returned_set = ""
+    """The name of the last method that returned a set during the current check."""
+
+    def __init__(
+        self,
+        source: PolicySource,
+        *,
+        protocol: bool = False,
+        hash_seed: int = 0,
+        clock: Callable[[], float] = float,
+        begun_s: float = EPOCH_S,
+    ) -> None:
+        self._clock = clock
+        self.source = source
+        environment = {
+            "PYTHONHASHSEED": str(hash_seed), "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUTF8": "1", "LC_ALL": "C.UTF-8",
+            "OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1", "TZ": "UTC",
+        }  # fmt: skip
+        if os.name == "nt":
+            environment["SYSTEMROOT"] = os.environ.get("SYSTEMROOT", "")
+        own = ["-s"]
+        if site.ENABLE_USER_SITE:  # GoStore may be installed in the user's site-packages
+            own, environment["PYTHONUSERBASE"] = [], site.getuserbase()
+        self._process = subprocess.Popen(
+            [sys.executable, *own, "-P", "-m", "gostore.lab.sandbox.worker"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE, env=environment, cwd=os.path.abspath(os.sep), start_new_session=True, bufsize=0,
+        )  # fmt: skip
+        assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        self._put, self._answers = partial(os.write, self._process.stdin.fileno()), self._process.stdout.fileno()
+        self._pack = msgpack.Packer().pack
+        self._poll = select.poll()
+        self._poll.register(self._answers, select.POLLIN)
+        self._asked, self._since_s = 0, 0.0
+        self.missing: list[str] = []
+        """Descriptions of the sandbox protections that this system lacks."""
+        try:
+            self._write({"source": source.source, "name": source.name, "protocol": protocol, "begun_s": begun_s})
+            wrong, self.missing = self._read()
+        except StudentError as error:
+            assert self._process.stderr is not None
+            last = self._process.stderr.read().decode(errors="replace").strip()[-LAST_WORDS_MAX:]
+            self.close()
+            raise StudentError(f"{error.message}\n{last}".rstrip()) from None
+        except BaseException:
+            self.close()
+            raise
+        if wrong:
+            self.close()
+            shown = re.sub(r"\bline (\d+)", lambda match: self._place(int(match[1])), _advised(str(wrong)))
+            raise PolicyError(
+                re.sub(r"\n    (\d+) \|", lambda match: f"\n    {source.place_of(int(match[1]))[1] or ''} |", shown)
+            )
+
+    serve: Callable[[list[Any]], bytes]
+    """Handles a call from the student's class to a function that the running check passed to it."""
+
+    @property
+    def pid(self) -> int | None:
+        """The process ID, or None if the process has exited."""
+        return self._process.pid if self._process.returncode is None else None
+
+    def close(self) -> None:
+        """Kill the process and close its pipes. Calling it again has no effect."""
+        self._process.kill()
+        self._process.wait()
+        for pipe in (self._process.stdin, self._process.stdout, self._process.stderr):
+            if pipe is not None:
+                with contextlib.suppress(OSError):
+                    pipe.close()
+
+    def begin(self) -> None:
+        """Reset the per-check CPU time budget at the start of a check."""
+        self.returned_set = ""
+        self._asked, self._since_s = 0, self._processor_s() or 0.0
+        self.spent_s = self._since_s
+
+    def ask(self, *question: Any, now: tuple[float, float] | None = None) -> Any:
+        """Send a request and return the reply. ``now`` holds the node's wall clock and monotonic clock readings.
+
+        Raises :class:`StudentError` if the process does not reply, and for every later request.
+        """
+        if self.broken:
+            raise StudentError(self.broken)
+        self._asked += 1
+        if self._asked % ASKED_EACH == 0 and (self._processor_s() or 0.0) - self._since_s > CHECK_S_MAX:
+            raise self._fail(f"its calls took more than {CHECK_S_MAX:.0f} s of CPU time in one check")
+        if now is None:
+            now = (self._clock(),) * 2
+        self._write((now, *question))
+        return self._read()
+
+    def new(self, *args: Any, **options: Any) -> RemoteObject:
+        """Instantiate the student's class in the sandbox, and return a proxy for the instance."""
+        return RemoteObject(self, _value(self, self.ask("new", pack(args), pack(options))))
+
+    def app(self, node: str) -> Any:
+        """Return None, because a node's protocol object lives in the other process."""
+        return None
+
+    def describe(self, facts: Any) -> str:
+        """Format a failure report from the sandbox as a message, with the line number in the student's own file."""
+        if not isinstance(facts, dict):
+            return "the class failed"
+        error, line, text = _advised(str(facts.get("error", ""))), facts.get("line"), str(facts.get("text", ""))
+        return error + line_below(self.source.place(line) if isinstance(line, int) else "", text)
+
+    def _place(self, line: int) -> str:
+        """Translate a line number of the extracted source to its location in the student's cell or file."""
+        return self.source.place(line) or "in what it uses"
+
+    # the pipe
+
+    def _fail(self, reason: str) -> StudentError:
+        self.broken = reason
+        self.spent_s = self._processor_s() or self.spent_s
+        self._process.kill()
+        return StudentError(reason)
+
+    def _write(self, question: Any) -> None:
+        try:
+            frames.send(self._put, self._pack(question))
+        except OSError:
+            raise self._ended() from None
+
+    def _read(self) -> Any:
+        try:
+            answer = frames.receive_only(self._read_chunk, ANSWER_BYTES_MAX)
+        except EOFError:
+            raise self._ended() from None
+        except ValueError as error:
+            raise self._fail(f"the student's process sent an answer that is too long: {error}") from None
+        try:
+            return msgpack.unpackb(answer, strict_map_key=False)
+        except (ValueError, msgpack.UnpackException):
+            raise self._fail("the student's process sent an unreadable answer") from None
+
+    def _read_chunk(self, size: int) -> bytes:
+        return os.read(self._answers, size) if self._poll.poll(1000) else self._wait(size)
+
+    def _wait(self, size: int) -> bytes:
+        """Wait for a slow reply, failing if the process exceeds its CPU limit or is blocked."""
+        began = progress = time.monotonic()
+        first = latest = self._processor_s()
+        while not self._poll.poll(1000):
+            used, now = self._processor_s(), time.monotonic()
+            if used is None or first is None:
+                if now - began > START_S_MAX:
+                    raise self._fail(f"no answer within {START_S_MAX:.0f} s")
+                continue
+            if used - first > PROCESSOR_S_MAX:
+                raise self._fail(f"one call took more than {PROCESSOR_S_MAX:.0f} s of CPU time: does it end?")
+            if latest is None or used - latest > WORK_S_MIN or stat_of(self._process.pid)[:1] != ["S"]:
+                latest, progress = used, now
+            elif now - progress > ASLEEP_S_MAX:
+                raise self._fail("it waits for something that never comes (a sleep, an input, a lock)")
+        return os.read(self._answers, min(size, 1 << 20))
+
+    def _processor_s(self) -> float | None:
+        return processor_s(self._process.pid)
+
+    def _ended(self) -> StudentError:
+        status = self._process.wait()
+        why = {0: "it exited", -9: "it was killed, perhaps for lack of memory"}.get(
+            status, f"it crashed with status {status}"
+        )
+        return self._fail(f"the student's process ended before it answered: {why}")
+
+
+def _advised(error: str) -> str:
+    """Return ``error``, adding the advice that a submission must be one file if it reports a missing module."""
+    return re.sub(r"(?<=No module named )'[^'\n]*'", rf"\g<0>; {ALONE}", error, count=1)
+
+
+class RemoteObject:
+    """A proxy for an object in the sandbox process. Arguments and results are copied and must be serializable."""
+
+    def __init__(self, student: SandboxProcess, number: Any) -> None:
+        self._student = student
+        self._number = number
+
+    def __getattr__(self, name: str) -> RemoteMethod:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return RemoteMethod(self._student, self._number, name)
+
+
+class RemoteValue:
+    """A reference to a value that stays in the sandbox process, where the student's class can still mutate it."""
+
+    def __init__(self, student: SandboxProcess, number: Any) -> None:
+        self._student = student
+        self.number = number
+
+    def now(self) -> Any:
+        """Return a copy of the value as it is now."""
+        return unpack_with_sets(_value(self._student, self._student.ask("kept", self.number)), Members)
+
+
+class RemoteMethod:
+    """A proxy for a method of an object in the sandbox process."""
+
+    def __init__(self, student: SandboxProcess, number: Any, name: str) -> None:
+        self._student = student
+        self._number = number
+        self._name = name
+
+    def of(self, other: RemoteMethod) -> None:
+        """Call ``self(other())`` without copying the value, so that both objects share it as in one program."""
+        self.kept(other.kept())
+
+    def kept(self, *values: RemoteValue) -> RemoteValue:
+        """Call the method with values that are in the sandbox, and return a reference to its result.
+
+        Nothing is copied.
+        """
+        numbers = [value.number for value in values]
+        return RemoteValue(
+            self._student, _value(self._student, self._student.ask("keep", self._number, self._name, numbers))
+        )
+
+    def __call__(self, *args: Any) -> Any:
+        """Call the method and return a copy of its result.
+
+        The last arguments may be functions of one serializable value. The class can call them, and they run in the
+        grader.
+        """
+        functions = [arg for arg in args if callable(arg)]
+        return self._ask([args[: len(args) - len(functions)]], functions)[0]
+
+    def as_set(self, *args: Any) -> set[Any]:
+        """Call a method that returns a set, or its values in any order without duplicates."""
+        functions = [arg for arg in args if callable(arg)]
+        value = self._ask([args[: len(args) - len(functions)]], functions, sets=True)[0]
+        if not isinstance(value, list | tuple) or len(set(value)) < len(value):
+            raise StudentError(f"{self._name}() returned {short(value)}; expected a set")
+        return set(value)
+
+    def each(self, arguments: Iterable[Any]) -> list[Any]:
+        """Call the method once per item and return the results. A tuple is passed as several arguments.
+
+        The calls are batched, which is much faster than making them one by one.
+        """
+        calls = [args if isinstance(args, tuple) else (args,) for args in arguments]
+        portions = range(0, len(calls), ASKED_AT_ONCE)
+        return [value for first in portions for value in self._ask(calls[first : first + ASKED_AT_ONCE], [])]
+
+    def _ask(
+        self, calls: list[tuple[Any, ...]], functions: list[Callable[[Any], Any]], *, sets: bool = False
+    ) -> list[Any]:
+        student = self._student
+        student.serve = lambda call: self._serve(functions, call)
+        answer = student.ask(
+            "call", self._number, self._name, [pack_with_sets(args) for args in calls], len(functions), sets
+        )
+        while functions and isinstance(answer, list) and answer[:1] == ["function"]:
+            answer = student.ask(self._serve(functions, answer))
+        packed_results = _value(student, answer)
+        try:
+            values = [unpack_with_sets(value, self._members) for value in packed_results]
+            if len(values) != len(calls):
+                raise ValueError(f"{len(values)} answers to {len(calls)} calls")
+        except Exception:
+            raise StudentError(f"{self._name}() sent an unreadable answer") from None
+        return values
+
+    def _members(self, members: list[Any]) -> Members:
+        self._student.returned_set = self._name
+        return Members(members)
+
+    def _serve(self, functions: list[Callable[[Any], Any]], call: list[Any]) -> bytes:
+        """Run the grader's function that the class has called, and return its packed result.
+
+        If the function raises, the waiting sandbox process is killed.
+        """
+        try:
+            _, index, data = call
+            return pack_with_sets(functions[index](unpack_with_sets(data, Members)))
+        except BaseException:  # includes interrupts: the caller continues, but the process would wait for ever
+            self._student._fail("it was ended while it waited for an answer")
+            raise
+
+
+def _value(student: SandboxProcess, answer: Any) -> Any:
+    match answer:
+        case [True, value]:
+            return value
+        case [False, facts]:
+            raise StudentError(student.describe(facts))
+    raise StudentError("the student's process sent an unreadable answer")
+
+
+class RemoteProgram:
+    """Adapts a protocol class in a sandbox process for use with ``gs.simulate(protocol=...)``."""
+
+    def __init__(self, student: SandboxProcess) -> None:
+        self.student = student
+        self.name = student.source.name
+        self.source = student.source
+        self.actions = 0
+        """The number of actions that all nodes have performed in this run."""
+
+    def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> RemoteCallbacks:
+        """Return the callbacks that the model checker uses; see
+        :class:`gostore.explore.model.user_objects.RemoteProgramHost`.
+        """
+        return RemoteCallbacks(self.student, answers, shared, clock)
+
+    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
+        rng: Any = start["rng"]
+        known = start["life"], rng.getstate(), start["saved"]
+        return RemoteCore(self, name, peers, Clock.of(start["clock"]), *known)  # type: ignore[return-value]
+
+
+class RemoteCore:
+    """A proxy for the :class:`gostore.protocol.node.Core` of one incarnation of a node in the sandbox process.
+
+    ``start`` holds the incarnation number, the random generator's state and the saved value, which that process needs.
+    """
+
+    saves_repeat = True
+
+    def __init__(self, program: RemoteProgram, name: str, peers: tuple[str, ...], clock: Clock, *start: Any) -> None:
+        self.failed = False
+        self.name = name
+        self.peers = peers
+        self._program = program
+        self._student = program.student
+        self._known = {name, *peers}
+        self._open: set[int] = set()
+        self._first = ("start", name, peers, *start)
+        self._wall_s, self._steady_s = clock.wall_s, clock.steady_s or clock.wall_s
+
+    @property
+    def app(self) -> Any:
+        """The student's protocol object if it runs in this process, otherwise None."""
+        return self._student.app(self.name)
+
+    def start(self) -> list[Action]:
+        return self._ask(*self._first)
+
+    def message(self, sender: str, data: bytes) -> list[Action]:
+        return self._ask("message", self.name, sender, data)
+
+    def timer(self, name: Hashable) -> list[Action]:
+        return self._ask("timer", self.name, name)
+
+    def request(self, number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
+        self._open.add(number)
+        return self._ask("request", self.name, number, kind, pack(args))
+
+    def written(self) -> list[Action]:
+        return self._ask("written", self.name)
+
+    def meet(self, peers: tuple[str, ...]) -> None:
+        self._known.update(peers)
+        self.peers = peers
+        self._ask("meet", self.name, peers)
+
+    def refuse(self, why: str) -> None:
+        """Do nothing, because a graded run is already limited to a number of callbacks."""
+
+    # The state that the model checker reads when it starts from a running simulation
+
+    @property
+    def saved(self) -> bytes | None:
+        data = self._student.ask("saved", self.name)
+        return data if isinstance(data, bytes) else None
+
+    def clock(self) -> float:
+        """Return the node's wall clock reading, as ``me.now()`` does."""
+        return self._wall_s()
+
+    def held_back(self) -> list[Action]:
+        """Return the actions that are held back until the latest save is on the disk."""
+        answer = self._student.ask("held_back", self.name)
+        try:
+            return [action_of(self._student, self._known, *encoded) for encoded in answer]
+        except Exception:  # the process may have sent anything
+            raise StudentError("the student's process sent an unreadable answer") from None
+
+    def _ask(self, *question: Any) -> list[Action]:
+        if self.failed:
+            return []
+        student, actions, wall_s = self._student, [], self._wall_s()
+        now = wall_s, wall_s if self._steady_s is self._wall_s else self._steady_s()
+        try:
+            for sent in student.ask(*question, now=now):
+                action = action_of(student, self._known, *sent)
+                if type(action) is Reply:
+                    self._open.remove(action.request)
+                elif type(action) is Failed:
+                    self.failed = True
+                actions.append(action)
+        except GoStoreError as error:
+            return self._end(question[0], error)
+        except Exception:  # the process may have sent anything
+            return self._end(question[0], StudentError("the student's process sent an unreadable answer"))
+        self._program.actions += len(actions)
+        if self._program.actions > ACTIONS_MAX:
+            return self._end(question[0], StudentError(FLOOD))
+        return actions
+
+    def _end(self, event: str, error: GoStoreError) -> list[Action]:
+        self.failed, callback = True, f"on_{event}"
+        return [Failed(callback, error, {"callback": callback, "error": error.message, "line": 0, "text": ""})]

@@ -1,0 +1,86 @@
+"""Run a submission on real nodes, each of which forwards its callbacks to its own sandbox process.
+
+Each node runs a proxy protocol (:data:`TEMPLATE`) that forwards every callback and performs the actions that come back.
+As usual, actions that follow a ``save`` take effect only once the value is on the node's disk: the proxy repeats the
+``save``, so the node holds back what follows.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import Any, Final
+
+from gostore.core.slots import PolicySource
+from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
+from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
+from gostore.protocol.values import pack, unpack
+
+TEMPLATE: Final = """
+from gostore.lab.sandbox.node_proxy import SubmissionProxy
+
+class {name}(SubmissionProxy):
+    submission = {submission!r}
+"""
+
+
+def source_for_nodes(source: PolicySource) -> PolicySource:
+    """Return the source of the proxy protocol that real nodes run for a submission."""
+    submission = json.dumps(source.to_wire())
+    return PolicySource(source.name, TEMPLATE.format(name=source.name, submission=submission))
+
+
+class SubmissionProxy:
+    """A protocol that forwards a real node's callbacks to the student's class in a sandbox process.
+
+    An exception in the student's class also stops the real node.
+    """
+
+    submission: str
+
+    def __init__(self, me: Me) -> None:
+        self._me = me
+        source, begun_s = PolicySource.from_wire(json.loads(self.submission)), time.time() - me.now()
+        student = SandboxProcess(source, protocol=True, begun_s=begun_s)
+        self._requests: dict[int, Request] = {}
+        saved = None if me.saved is None else pack(me.saved)
+        self._core = RemoteProgram(student).core(
+            me.name, me.peers, life=me.life, rng=me.random, clock=me.now, saved=saved, note=print
+        )
+
+    def on_start(self) -> None:
+        self._do(self._core.start())
+
+    def on_message(self, sender: str, message: Any) -> None:
+        self._do(self._core.message(sender, pack(message)))
+
+    def on_timer(self, name: Any) -> None:
+        self._do(self._core.timer(name))
+
+    def on_request(self, request: Request) -> None:
+        number = len(self._requests)
+        self._requests[number] = request
+        self._do(self._core.request(number, request.kind, request.args))
+
+    def _do(self, actions: list[Action]) -> None:
+        me = self._me
+        for action in actions:
+            match action:
+                case Send(to, _, data):
+                    me.send(to, unpack(data))
+                case Reply(number, ok, data):
+                    request = self._requests[number]
+                    (request.reply if ok else request.fail)(unpack(data))
+                case Deliver(data):
+                    me.deliver(unpack(data))
+                case SetTimer(name, seconds):
+                    me.timer(name, seconds)
+                case CancelTimer(name):
+                    me.cancel(name)
+                case Write(data):
+                    me.save(unpack(data))
+                    self._do(self._core.written())
+                case Note(text):
+                    print(text)
+                case Failed(_, error):
+                    raise error

@@ -1,0 +1,163 @@
+"""Model checking of a sandboxed class: its callbacks run in the sandbox, and :mod:`gostore.explore` in the grader.
+
+The sandbox process holds the protocol objects and assigns numbers to their states. The grader asks it to run one
+callback in a given state, and it replies with actions, as any node does.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from gostore.core.errors import PolicyError
+from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.source_lines import TracedEffect
+from gostore.explore.model.user_objects import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
+from gostore.lab.sandbox.reply_decoding import StudentError, action_of
+from gostore.protocol.node import Action, Core
+from gostore.protocol.program import Program
+from gostore.protocol.texts import ATTRIBUTES_MAX
+from gostore.protocol.values import pack, short, unpack
+
+if TYPE_CHECKING:
+    from gostore.lab.sandbox.client import SandboxProcess
+
+
+class SearchHost:
+    """The sandbox side of model checking, which serves the requests of :class:`RemoteCallbacks`.
+
+    ``packed`` encodes actions for the reply. ``nodes`` holds the nodes of a running simulation, from whose current
+    state a search may start.
+    """
+
+    def __init__(
+        self,
+        program: Program,
+        packed: Callable[[list[Action]], list[Any]],
+        timers: list[Any],
+        nodes: Mapping[str, Core],
+    ) -> None:
+        self._program = program
+        self._packed = packed
+        self._timers = timers
+        self._nodes = nodes
+        self._apps: list[LocalCallbacks] = []
+
+    def begin(self, answers: str, shared: list[list[str]], clock: bool) -> int:
+        """Start a new search and return its number."""
+        names = {(owner, name) for owner, name in shared}
+        self._apps.append(LocalCallbacks([self._program] * NODES_MAX, FixedRandom(answers), names, clock))
+        return len(self._apps) - 1
+
+    def start(self, search: int, node: int, name: str, peers: list[str], *rest: Any) -> Any:
+        return self._told(lambda: self._apps[search].start(node, name, tuple(peers), *rest))
+
+    def adopt(self, search: int, node: int, name: str, saved: bytes | None, life: int) -> Any:
+        return self._told(lambda: CallbackResult(self._apps[search].adopt(node, self._nodes[name], saved, life), []))
+
+    def run(self, search: int, *args: Any) -> Any:
+        return self._told(lambda: self._apps[search].run(*self._unpacked(*args)))
+
+    def acts(self, search: int, *args: Any) -> list[list[Any]]:
+        return [list(act) for act in self._apps[search].acts(*self._unpacked(*args))]
+
+    def attributes(self, search: int, app: int, saved: bytes | None, life: int) -> list[list[str]]:
+        return self._apps[search].attributes(app, saved, life)
+
+    def _unpacked(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> tuple[Any, ...]:
+        if callback == "timer":
+            args = (self._timers[args[0]],)
+        elif callback == "request":
+            args = (args[0], args[1], tuple(unpack(args[2])))
+        return app, saved, life, clock_s, callback, *args
+
+    def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
+        try:
+            app, batches = callback()
+        except HiddenStateFound as error:
+            return ["depends", *error.what]
+        except PolicyError as error:
+            return ["refused", error.message]
+        return ["ran", app, [self._packed(batch) for batch in batches]]
+
+
+class RemoteCallbacks:
+    """The grader's side of model checking: :class:`~gostore.explore.model.user_objects.Callbacks` forwarded to the
+    sandbox.
+    """
+
+    def __init__(self, student: SandboxProcess, answers: str, shared: set[tuple[str, str]], clock: bool) -> None:
+        self._student = student
+        self._search = student.ask("search", "begin", answers, [list(name) for name in sorted(shared)], clock)
+        self._known: set[str] = set()
+
+    def start(
+        self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
+    ) -> CallbackResult:
+        self._known |= {name, *peers}
+        return self._ask("start", node, name, peers, life, saved, clock_s)
+
+    def run(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> CallbackResult:
+        if callback == "request":
+            args = (*args[:2], pack(list(args[2])))
+        return self._ask("run", app, saved, life, clock_s, callback, *args)
+
+    def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
+        self._known |= {core.name, *core.peers}
+        return self._ask("adopt", node, core.name, saved, life).app
+
+    def view(self, app: int, saved: bytes | None, life: int) -> Any:
+        return None
+
+    def acts(
+        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+    ) -> list[TracedEffect]:
+        if callback == "request":
+            args = (*args[:2], pack(list(args[2])))
+        answer = self._student.ask("search", "acts", self._search, app, saved, life, clock_s, callback, *args)
+        return [TracedEffect(kind, line) for kind, line in _pairs(answer, str, int)]
+
+    def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
+        answer = self._student.ask("search", "attributes", self._search, app, saved, life)
+        return [[short(name), short(text)] for name, text in _pairs(answer, str, str)[:ATTRIBUTES_MAX]]
+
+    def _ask(self, what: str, *args: Any) -> CallbackResult:
+        """Run a search operation in the sandbox, and decode the resulting state and actions.
+
+        Raises :class:`HiddenStateFound` or :class:`PolicyError` if the sandbox reports one, and
+        :class:`~gostore.lab.sandbox.reply_decoding.StudentError` if its reply is malformed.
+        """
+        match self._student.ask("search", what, self._search, *args):
+            case ["depends", str(owner), str(name)]:
+                raise HiddenStateFound((owner, name))
+            case ["refused", str(why)]:
+                raise PolicyError(why)
+            case ["ran", int(app), list(batches)]:
+                with contextlib.suppress(Exception):  # the process may have sent anything
+                    actions = [
+                        [action_of(self._student, self._known, *encoded) for encoded in batch] for batch in batches
+                    ]
+                    return CallbackResult(app, actions)
+        raise StudentError("the student's process sent an unreadable answer")
+
+
+def _pairs(answer: Any, *kinds: type) -> list[Any]:
+    """Return ``answer`` if it lists pairs of these types, else raise
+    :class:`~gostore.lab.sandbox.reply_decoding.StudentError`.
+    """
+    if isinstance(answer, list) and all(isinstance(pair, list) and (*map(type, pair),) == kinds for pair in answer):
+        return answer
+    raise StudentError("the student's process sent an unreadable answer")
+
+
+def generator_of(state: list[Any], other: Any) -> Any:
+    """Restore a random generator from ``state``: the model checker's fixed one, or ``other`` set to that state."""
+    if state[0] == FixedRandom.STATE:
+        return FixedRandom(*state[1])
+    other.setstate((state[0], tuple(state[1]), state[2]))
+    return other

@@ -1,0 +1,48 @@
+// The front end of the grade table in gostore/lab/ui/grade_table.py.
+// This file is concatenated with places.js and small.js of gostore/viz.
+
+const HIDE = "Hide it";
+
+function show(model, element) {
+  const root = make("div", { class: "gs-graded" }, make("p", {}, make("b", {}, model.get("head"))));
+  const table = make("table", {});
+  const places = new Map(); // check name -> its buttons and the cell for its diagram
+  for (const row of model.get("rows")) {
+    const [result, ...more] = row.told;
+    const told = make("td", {}, make("span", {}, result), ...more.map((part) => make("i", {}, part)));
+    if (row.call) {
+      const place = make("td", { colspan: 3 });
+      const buttons = new Map(); // type of request to the kernel -> its button
+      places.set(row.name, { buttons, place });
+      const open = [["see", "Show the failure", row.call]];
+      if (model.get("plays")) open.push(["play", "Play it", "Walk through the failure, and try another order"]);
+      for (const [type, words, title] of open) {
+        const button = make("button", { title }, words);
+        button.words = words;
+        buttons.set(type, button);
+        button.addEventListener("click", () => {
+          const hides = button.textContent === HIDE;
+          place.replaceChildren();
+          for (const other of buttons.values()) other.textContent = other.words;
+          if (hides) return;
+          for (const other of buttons.values()) other.disabled = true;
+          button.textContent = "running it again …";
+          model.send({ type, check: row.name });
+        });
+        told.append(button);
+      }
+    }
+    table.append(make("tr", { "data-passed": row.passed }, make("td", {}, row.points), make("td", {}, row.words), told));
+    if (row.call) table.append(make("tr", { class: "gs-shown" }, places.get(row.name).place));
+  }
+  root.append(table, ...model.get("notes").map((note) => make("p", {}, note)));
+  element.replaceChildren(root);
+  model.on("change:shown", () => {
+    const { check, what, html } = model.get("shown");
+    const { buttons, place } = places.get(check) ?? {};
+    if (!place) return;
+    place.innerHTML = html; // trusted, like any other output of the kernel
+    for (const button of buttons.values()) button.disabled = false;
+    buttons.get(what).textContent = HIDE;
+  });
+}

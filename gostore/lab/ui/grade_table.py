@@ -1,0 +1,149 @@
+"""Display a lab's grade in a notebook, as a table of results with buttons to show or replay each failure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from html import escape
+from pathlib import Path
+from typing import Any, Final
+
+import traitlets
+
+from gostore.lab.grading.grader import GIVEN
+from gostore.lab.results import NOT_RUN, CheckResult, Grade
+from gostore.viz.assets import build_widget_module
+from gostore.viz.diagram import SpaceTimeWidget
+from gostore.viz.placed import FallbackWidget
+from gostore.viz.still import live, supports_placeholders
+
+SAME: Final = "the same as above"
+FAILED: Final = " failed in "
+
+Show = Callable[[CheckResult], Any]
+"""A function that turns the run of a failed check into a diagram or a game."""
+
+
+@dataclass(frozen=True, slots=True, repr=False, kw_only=True)
+class NotebookGrade(Grade):
+    """A grade that displays itself as a table in a notebook.
+
+    ``show`` draws the run of a failed check, and ``play`` opens that run as a game. ``call`` returns the source of the
+    corresponding ``show`` call, or an empty string if there is no run. ``more`` suggests what to do after a full score.
+    """
+
+    show: Show = field(compare=False)
+    play: Show = field(compare=False)
+    call: Callable[[CheckResult], str] = field(compare=False)
+    more: str = ""
+
+    def __repr__(self) -> str:
+        wide = max((len(check.name) for check in self.checks), default=0)
+        lines = [f"{self.points} of {self.points_max} points in lab {self.lab}"]
+        for check, (result, *more) in zip(self.checks, self.rows(), strict=True):
+            result = result.replace("\n", "\n   ")
+            lines.append(f"  {check.points}/{check.points_max}  {_words(check):{wide}}  {result}".rstrip())
+            lines += [f"       {part}" for part in more]
+            lines += [f"       see it: {call}"] if result != SAME and (call := self.way_to(check)) else []
+        return "\n".join([*lines, *self.remarks, *([self.more] if self.is_full else [])])
+
+    def way_to(self, check: CheckResult) -> str:
+        """Return the source of the call that shows a check's failure, or an empty string if no run has failed."""
+        failed = check.message and check.missing and check.message != GIVEN and check.hint != NOT_RUN
+        return self.call(check) if failed else ""
+
+    def rows(self) -> list[list[str]]:
+        """Return the lines of text for each check.
+
+        A repeated message appears once, since one error can fail many checks.
+        """
+        rows: list[list[str]] = []
+        seen: set[str] = set()
+        for check in self.checks:
+            what = check.message.partition(FAILED)[2] or check.message  # ignore which node failed
+            metric = f", with {check.value:g}" if check.value is not None else ""
+            again = check.message not in ("", GIVEN) and what in seen
+            rows.append([SAME] if again else check.told or [f"passed{metric}"])
+            seen.add(what)
+        return rows
+
+    @property
+    def is_full(self) -> bool:
+        """Whether no points were lost."""
+        return not any(check.missing for check in self.checks)
+
+    def _ipython_display_(self) -> None:
+        Table(self)._ipython_display_()
+
+
+class Table(FallbackWidget):
+    """The widget that displays a :class:`NotebookGrade`. Its buttons request a diagram or a game from the kernel."""
+
+    _esm = build_widget_module(Path(__file__).with_name("grade_table.js"))
+    _css = Path(__file__).with_name("grade_table.css").read_text(encoding="utf-8")
+    head = traitlets.Unicode().tag(sync=True)
+    rows: Any = traitlets.List().tag(sync=True)
+    notes: Any = traitlets.List(traitlets.Unicode()).tag(sync=True)
+    shown = traitlets.Dict().tag(sync=True)
+    """The failure that was requested last, as ``{"check", "what", "html", "number"}``."""
+    plays = traitlets.Bool().tag(sync=True)
+    """Whether the front end can open a game inside the table."""
+
+    def __init__(self, grade: NotebookGrade) -> None:
+        self._grade = grade
+        self._games: list[Any] = []
+        """The games opened so far. These references keep their widgets alive."""
+        super().__init__(
+            head=f"{grade.points} of {grade.points_max} points",
+            rows=[
+                {
+                    "name": check.name, "words": _words(check), "points": f"{check.points} / {check.points_max}",
+                    "told": feedback, "call": "" if feedback == [SAME] else grade.way_to(check),
+                    "passed": not check.missing,
+                }
+                for check, feedback in zip(grade.checks, grade.rows(), strict=True)
+            ],
+            plays=supports_placeholders(),
+            notes=[*grade.remarks, *([grade.more] if grade.is_full and grade.more else [])],
+        )  # fmt: skip
+        self.on_msg(self._on_message)
+
+    def _on_message(self, _: Any, content: Any, __: Any) -> None:
+        if not isinstance(content, Mapping) or (what := content.get("type")) not in ("see", "play"):
+            return
+        check = next((check for check in self._grade.checks if check.name == content.get("check")), None)
+        if check is None:
+            return
+        try:
+            html = (
+                SpaceTimeWidget(self._grade.show(check)).still()
+                if what == "see"
+                else self._game(self._grade.play(check))
+            )
+        except Exception as error:  # the student's class may raise anything
+            html = f"<pre>{escape(str(error))}</pre>"
+        number = self.shown.get("number", 0) + 1  # so that an identical reply still counts as a change
+        self.shown = {"check": check.name, "what": what, "html": html, "number": number}
+
+    def _game(self, game: Any) -> str:
+        """Keep ``game`` alive and return the placeholder HTML into which the page mounts it, as for a cell's output."""
+        self._games.append(game)
+        return live(game.place, "")
+
+    def still(self) -> str:
+        lines = []
+        for row in self.rows:
+            result, *more = map(escape, row["told"])
+            feedback = "".join([result.replace("\n", "<br>"), *(f"<br><i>{part}</i>" for part in more)])
+            call = f"<br><code>{escape(row['call'])}</code>" if row["call"] else ""
+            cells = f"<td>{escape(row['points'])}</td><td>{escape(row['words'])}</td>"
+            lines.append(f'<tr>{cells}<td style="text-align:left">{feedback}{call}</td></tr>')
+        notes = "".join(f"<p>{escape(note)}</p>" for note in self.notes)
+        return live(self.place, f"<p><b>{escape(self.head)}</b></p><table>{''.join(lines)}</table>{notes}")
+
+    def __repr__(self) -> str:
+        return repr(self._grade)
+
+
+def _words(check: CheckResult) -> str:
+    return check.name.replace("_", " ")

@@ -1,0 +1,197 @@
+"""The notebook interface to a lab, which ``gs.lab("07")`` returns."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from html import escape
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
+from gostore.core.slots import PolicySource
+from gostore.lab.checks import Check, Wrong
+from gostore.lab.class_under_test import subject_of
+from gostore.lab.grading.grader import failure, grade, run_check
+from gostore.lab.labs import Lab
+from gostore.lab.results import CheckResult, quiet
+from gostore.lab.sandbox.client import ALONE
+from gostore.system.watched import StatusLine, is_notebook
+from gostore.usercode.module_bundle import read
+
+if TYPE_CHECKING:
+    from gostore.lab.ui.grade_table import NotebookGrade
+    from gostore.lab.ui.regrade_on_change import GradeWatcher
+
+
+def _tell(line: StatusLine, failed: CheckResult) -> None:
+    """Show the first failure in the status line, until the table of results replaces it."""
+    if is_notebook():
+        line.show(f"{escape(failed.name.replace('_', ' '))}: {escape(failed.told[0])}<br>The other checks go on.")
+
+
+class CheckFailed(ErrorWithGlossary, AssertionError):
+    """A check failed. The message gives the failure, the hint, and the call that shows the run."""
+
+
+class OpenLab:
+    """A lab opened in a notebook, with methods to grade a class and to inspect its failures.
+
+    Each check is also a method, which takes the class and raises ``AssertionError`` if the check fails.
+    """
+
+    def __init__(self, lab: Lab) -> None:
+        self.lab = lab
+
+    def __repr__(self) -> str:
+        rows = "\n".join(f"  {check.points} {check.name}" for check in self.lab.checks)
+        return f"Lab {self.lab.name}: {self.lab.title}\n{rows}"
+
+    def __dir__(self) -> list[str]:
+        return ["break_it", "grade", "play", "show", "watch", *(check.name for check in self.lab.checks)]
+
+    def __getattr__(self, name: str) -> Callable[..., None]:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        check = self._check(name)
+
+        def run(cls: type | str, seed: int = 1, seeds: int | None = None) -> None:
+            """Run this check on a class. Print that it passed, or raise :class:`CheckFailed`.
+
+            ``seeds`` is the number of seeds, starting at ``seed``. It defaults to the lab's setting.
+            """
+            source = self._source(cls)
+            subject = subject_of(source, protocol=self.lab.kind == "protocol")
+            count = 1 if check.once else self.lab.seeds if seeds is None else seeds
+            try:
+                with quiet():
+                    for number in range(seed, seed + count):
+                        wrong, _ = run_check(check, subject, number, first=number == seed)
+                        if wrong is not None:
+                            raise CheckFailed(self._text(source.name, check, wrong, number))
+            finally:
+                subject.close()
+            worth = f"{check.points} point{'s' * (check.points != 1)}"
+            print(f"passed: {name.replace('_', ' ')} ({worth})")
+
+        run.__name__ = name
+        return run
+
+    def grade(self, cls: type | str, seed: int = 1, seeds: int | None = None) -> NotebookGrade:
+        """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures."""
+        from gostore.lab.ui.grade_table import NotebookGrade
+
+        has_game = (self.lab.folder / "break_it.py").is_file()
+        source = self._source(cls)
+        line = StatusLine()
+        try:
+            result = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line), jobs=0)
+        finally:
+            line.clear()
+        remarks, wanted = [*result.remarks], self.lab.class_name
+        if modules := ", ".join(Path(module.file).name for module in read(source.source) if module.file):
+            remarks.append(f"{modules} will be missing: {ALONE}")
+        if source.name != wanted:
+            remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
+        return NotebookGrade(
+            lab=result.lab,
+            checks=result.checks,
+            remarks=tuple(remarks),
+            show=lambda check: self.show(cls, check.name, check.seed),
+            play=lambda check: self.play(cls, check.name, check.seed),
+            call=lambda check: self._call(source.name, check.name, check.seed),
+            more=f'Now find the mistakes of others: gs.lab("{self.lab.number}").break_it()' if has_game else "",
+        )
+
+    def watch(self, cls: type) -> GradeWatcher:
+        """Show the grade and a diagram of the first failure, and update them whenever a cell changes the class."""
+        from gostore.lab.ui.regrade_on_change import GradeWatcher
+
+        return GradeWatcher(self, cls)
+
+    def _call(self, cls: str, check: str, seed: int) -> str:
+        """Return the source of the call that shows a failed check's run, or an empty string if the lab has no runs."""
+        if self.lab.kind != "protocol":
+            return ""
+        return f'gs.lab("{self.lab.number}").show({cls}, "{check}", seed={seed})'
+
+    def show(self, cls: type | str, check: str, seed: int = 1, **options: Any) -> Any:
+        """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
+
+        ``options`` are passed to ``cluster.space_time``; for example, ``since_s`` and ``until_s`` select part of the
+        run.
+        """
+        wrong, cluster, _ = self._run(cls, check, seed)
+        if wrong is None:
+            return cluster.space_time(**options)
+        options.setdefault("too_late", wrong.too_late)
+        return cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options)
+
+    def _run(self, cls: type | str, check: str, seed: int, *, here: bool = False) -> tuple[Wrong | None, Any, Any]:
+        """Run one check, and return its failure, its cluster, and the model-checking run that found the failure, if
+        any.
+
+        ``here`` runs the class in this process, so that a diagram can show its attributes. Raises :class:`BadRequest`
+        if the check simulates no cluster.
+        """
+        subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol", trusted=here)
+        subject.shown = True
+        try:
+            with quiet():
+                wrong, _ = run_check(self._check(check), subject, seed)
+            if not subject.clusters:
+                raise BadRequest(f"{check} runs no simulated cluster, so there is no diagram")
+            run = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
+            return wrong, run, getattr(subject, "searched", None)
+        finally:
+            subject.close()
+
+    def play(self, cls: type | str, check: str | None = None, seed: int = 1) -> Any:
+        """Open a game in which you act as the network for your class, with an indicator for the lab's property.
+
+        With ``check``, the game starts from that check's failure, reduced to as few steps as are needed. If the failure
+        depends on more than the order of steps, such as when a timer expires, the recorded run opens instead. Raises
+        :class:`BadRequest` if the check simulates no cluster.
+        """
+        from gostore.lab.ui.play import begin, open_run
+
+        source = self._source(cls)
+        if check is None:
+            return begin(self.lab, source)
+        outcome = self._run(cls, check, seed)
+        in_process = self._run(cls, check, seed, here=True)
+        if outcome[0] is not None and in_process[0] is not None and outcome[0].text == in_process[0].text:
+            outcome = in_process  # the same run, but its attributes can be shown
+        return open_run(self.lab, source, *outcome)
+
+    def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
+        """Play "Break it": the nodes 1, 2, ... each have an injected bug, which your schedule must expose.
+
+        Without ``schedule``, return the relevant part of the node's source. Without ``node``, return the instructions.
+        """
+        from gostore.lab.grading.break_it import game_of
+
+        game = game_of(self.lab)
+        if node is None:
+            return game.rules()
+        return game.excerpt(node) if schedule is None else game.run(node, schedule)
+
+    def _check(self, name: str) -> Check:
+        for check in self.lab.checks:
+            if check.name == name:
+                return check
+        raise NotFound(
+            f"lab {self.lab.name} has no check {name!r}; there are {', '.join(c.name for c in self.lab.checks)}"
+        )
+
+    def _source(self, cls: type | str) -> PolicySource:
+        from gostore.lab.submissions import extract_class_source
+        from gostore.usercode.capture.from_object import policy_source
+
+        return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str) else policy_source(cls)
+
+    def _text(self, cls: str, check: Check, wrong: Wrong, seed: int) -> str:
+        lines = failure(check, wrong, seed).told
+        if self.lab.kind == "protocol":
+            lines.append(f"see it: {self._call(cls, check.name, seed)}")
+        return "\n".join(lines)

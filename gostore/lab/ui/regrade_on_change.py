@@ -1,0 +1,89 @@
+"""Regrade a notebook's class whenever it changes, as ``gs.lab("07").watch(Turn)`` does.
+
+After each cell runs, the class of that name is captured again with its dependencies. If its source has changed, it is
+graded again, and the output of the cell that called ``watch`` is replaced.
+"""
+
+from __future__ import annotations
+
+import secrets
+from html import escape
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from gostore.core.errors import GoStoreError
+from gostore.core.slots import PolicySource
+from gostore.lab.ui.grade_table import NotebookGrade, Table
+from gostore.usercode.capture.from_object import policy_source
+from gostore.viz import still
+from gostore.viz.diagram import SpaceTimeWidget
+
+if TYPE_CHECKING:
+    from gostore.lab.ui.open_lab import OpenLab
+
+
+class GradeWatcher:
+    """Regrades a notebook's class whenever it changes, and displays the result. ``marks`` is the latest grade.
+
+    It stops when :meth:`close` is called or the same lab is watched again.
+    """
+
+    _open: ClassVar[dict[str, GradeWatcher]] = {}
+    """Maps a lab's name to its active watcher. One is enough, as rerunning the cell discards the previous output."""
+
+    def __init__(self, lab: OpenLab, cls: type) -> None:
+        from IPython.core.interactiveshell import InteractiveShell
+
+        self.marks: NotebookGrade | None = None
+        self._lab, self._name = lab, cls.__name__
+        self._place = secrets.token_hex(8)
+        self._source: PolicySource | None = None
+        self._table: Table | None = None
+        self._bundle: dict[str, Any] = {}
+        self._shell: Any = None
+        self._renew(cls)
+        if (before := self._open.get(lab.lab.name)) is not None:
+            before.close()
+        self._open[lab.lab.name] = self
+        if InteractiveShell.initialized():
+            self._shell = InteractiveShell.instance()
+            self._shell.events.register("post_run_cell", self._look)
+
+    def close(self) -> None:
+        """Stop watching the class, leaving the current output in place. Calling it again has no effect."""
+        shell, self._shell = self._shell, None
+        if shell is not None:
+            shell.events.unregister("post_run_cell", self._look)
+
+    def _look(self, *_: object) -> None:
+        cls = self._shell.user_ns.get(self._name)
+        if isinstance(cls, type) and self._renew(cls):
+            still.show(self._bundle, self._place, update=True)
+
+    def _renew(self, cls: type) -> bool:
+        """Regrade the class if its source has changed, and return whether the output needs updating."""
+        try:
+            source = policy_source(cls)
+            if source == self._source:
+                return False
+            self._source = source
+            self.marks = marks = self._lab.grade(cls, seeds=1)
+            if self._table is not None:
+                self._table.close()
+            self._table = Table(marks)
+            failed = next(filter(marks.way_to, marks.checks), None)
+            diagram = SpaceTimeWidget(marks.show(failed)).still() if failed is not None else ""
+            note = f"For speed, each check ran with one seed; grade() uses {self._lab.lab.seeds}."
+            self._bundle = {
+                "text/plain": f"{marks!r}\n{note}",
+                "text/html": f"{self._table.still()}<p>{escape(note)}</p>{diagram}",
+            }
+        except GoStoreError as error:  # the class may be unfinished
+            self._source = None
+            self._bundle = {"text/plain": error.message, "text/html": f"<pre>{escape(error.message)}</pre>"}
+        return True
+
+    def __repr__(self) -> str:
+        return str(self._bundle["text/plain"])
+
+    def _ipython_display_(self) -> None:
+        still.show(self._bundle, self._place)
