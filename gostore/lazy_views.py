@@ -15,17 +15,17 @@ from gostore.core.errors import NotSupported
 from gostore.system.extras import how_to_install
 
 HOMES: Final = {
-    "ClusterView": "gostore.viz.widget",
-    "Recording": "gostore.viz.recording",
-    "Steps": "gostore.viz.steps",
-    "graph_of": "gostore.viz.graph",
+    "ClusterView": "gostore.viz.live.widget",
+    "Recording": "gostore.viz.live.journal_player",
+    "Steps": "gostore.viz.spacetime.step_player",
+    "graph_of": "gostore.viz.cluster.graph",
     "open_failure": "gostore.play.player",
     "plot": "gostore.viz.figures",
     "repeat_run": "gostore.explore.replay.recording",
     "situations_of": "gostore.play.passed",
     "situations_of_search": "gostore.play.passed",
-    "space_time": "gostore.viz.spacetime",
-    "violation": "gostore.viz.violation",
+    "space_time": "gostore.viz.spacetime.model",
+    "violation": "gostore.viz.spacetime.violation",
 }
 """The module that defines each class or function that :func:`load_view` can load."""
 

@@ -90,7 +90,7 @@ def test_the_page_of_gostore_up_needs_no_notebook() -> None:
     code = (
         "import sys; "
         "missing = ('anywidget', 'traitlets', 'ipywidgets', 'IPython', 'networkx', 'matplotlib'); "
-        "sys.modules.update(dict.fromkeys(missing)); import gostore.viz.page"
+        "sys.modules.update(dict.fromkeys(missing)); import gostore.viz.live.web_page"
     )
     subprocess.run([sys.executable, "-c", code], check=True, timeout=500)
 

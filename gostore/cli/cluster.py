@@ -81,7 +81,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
     from gostore.launch.place import members_in
 
     try:
-        from gostore.viz.page import LiveViewServer
+        from gostore.viz.live.web_page import LiveViewServer
     except ImportError as error:
         raise NotSupported(f"the page needs {error.name}; {how_to_install('notebook')}") from None
 

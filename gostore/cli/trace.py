@@ -38,7 +38,7 @@ def trace(file: Path, form: str, output: Path | None, events_max: int, **wanted:
     limits = {name: wanted[name] for name in ("since_s", "until_s")}
     events = journal.select(*wanted["kinds"], **filters, **limits)
     if form in ("text", "svg"):
-        from gostore.viz.spacetime import space_time
+        from gostore.viz.spacetime.model import space_time
 
         diagram = space_time(events, events_max=events_max)
         text = diagram.text() if form == "text" else diagram.svg()

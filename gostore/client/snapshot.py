@@ -1,6 +1,6 @@
 """Builds the status snapshot of a cluster: the JSON document that the views render.
 
-:mod:`gostore.viz.graph` documents the schema.
+:mod:`gostore.viz.cluster.graph` documents the schema.
 """
 
 from __future__ import annotations

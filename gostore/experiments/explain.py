@@ -11,7 +11,7 @@ from gostore.experiments.replay import Replay, Token
 from gostore.experiments.simulation import minimise
 from gostore.faults import Step
 from gostore.trace import Journal, export_perfetto, export_shiviz
-from gostore.viz.spacetime import SpaceTime
+from gostore.viz.spacetime.model import SpaceTime
 
 GLANCE_EVENTS: Final = 30
 

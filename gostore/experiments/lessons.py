@@ -21,8 +21,8 @@ from gostore.faults import Nemesis, Step
 from gostore.sim import SimCluster, simulate
 from gostore.sim.world import CLIENT
 from gostore.trace import Journal
-from gostore.viz.mistake import Mistake, mistake
-from gostore.viz.spacetime import SpaceTime, space_time
+from gostore.viz.spacetime.model import SpaceTime, space_time
+from gostore.viz.spacetime.stale_read import Mistake, mistake
 
 KEYS: Final = ("w", "x", "y", "z")
 WRITES: Final = 0.4

@@ -38,7 +38,7 @@ from gostore.recordings.recording import SUFFIX, Recording, as_recording
 from gostore.sim.errors import BreakpointReached
 from gostore.sim.world import CLIENT
 from gostore.trace import Journal
-from gostore.viz.spacetime import SpaceTime, space_time
+from gostore.viz.spacetime.model import SpaceTime, space_time
 
 if TYPE_CHECKING:
     from gostore.experiments.simulation import Run, SimulatedRun

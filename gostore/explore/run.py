@@ -41,7 +41,7 @@ from gostore.explore.start_state import history_after
 from gostore.system.garbage import fewer_collections
 from gostore.system.watched import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
-from gostore.viz.scene import plural
+from gostore.viz.cluster.view_model import plural
 
 FIRST_WORLDS: Final = 50_000
 """The number of states searched in the network model that is likely to finish first, before the other gets a turn."""

@@ -22,7 +22,7 @@ from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.system.tab import IN_TAB
 from gostore.system.turns import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
-from gostore.viz.scene import plural
+from gostore.viz.cluster.view_model import plural
 
 if TYPE_CHECKING:
     from gostore.explore.diagnosis.turning_point import TurningPoint

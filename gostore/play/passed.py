@@ -21,9 +21,9 @@ from gostore.play.player import Player, make_player
 from gostore.play.recorded import asks_of_run
 from gostore.play.situations import SITUATIONS, UNSAVED, Facts
 from gostore.viz.assets import build_widget_module
-from gostore.viz.placed import FallbackWidget
-from gostore.viz.scene import plural
-from gostore.viz.still import live
+from gostore.viz.cluster.view_model import plural
+from gostore.viz.static_image import live
+from gostore.viz.widget_base import FallbackWidget
 
 ORDERS: Final = 100
 """The number of random executions that are sampled to report the coverage of a search."""

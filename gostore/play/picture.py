@@ -20,8 +20,8 @@ from gostore.protocol.texts import content_of
 from gostore.protocol.values import short, unpack
 from gostore.testbed.protocols import Delivery
 from gostore.trace.export import TESTBED
-from gostore.viz.scene import plural
-from gostore.viz.spacetime import DiagramRow, SpaceTime, space_time
+from gostore.viz.cluster.view_model import plural
+from gostore.viz.spacetime.model import DiagramRow, SpaceTime, space_time
 
 ROWS_MAX = 60
 NAMES_EVERY = 12

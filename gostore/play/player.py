@@ -28,10 +28,10 @@ from gostore.protocol import prepare
 from gostore.recordings.noted import BEGUN
 from gostore.recordings.recording import Recording, as_recording
 from gostore.viz.assets import HOME, build_widget_module
-from gostore.viz.placed import FallbackWidget
-from gostore.viz.spacetime import SpaceTime
-from gostore.viz.steps import state_after
-from gostore.viz.still import live_image
+from gostore.viz.spacetime.model import SpaceTime
+from gostore.viz.spacetime.step_player import state_after
+from gostore.viz.static_image import live_image
+from gostore.viz.widget_base import FallbackWidget
 
 LIMIT_S: Final = 10.0
 """The time limit of the search behind the button "Show me how it breaks"."""

@@ -6,7 +6,7 @@ import ast
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from gostore.viz.spacetime_words import ENTER, LEAVE
+from gostore.viz.spacetime.labels import ENTER, LEAVE
 
 PAIRS: Final = {"enter": "leave", "acquire": "release", "lock": "unlock"}
 ROUNDS: Final = 3

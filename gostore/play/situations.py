@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.core.events import Event
-from gostore.viz.spacetime_words import ENTER, LEAVE, grants_lock
+from gostore.viz.spacetime.labels import ENTER, LEAVE, grants_lock
 
 OVERLAP: Final = "two clients asked at the same time"
 INSIDE: Final = "a client asked while another one was inside"

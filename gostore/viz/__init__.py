@@ -12,23 +12,23 @@ from typing import TYPE_CHECKING
 from gostore.lazy import lazy
 
 if TYPE_CHECKING:
+    from gostore.viz.cluster.graph import graph_of
+    from gostore.viz.cluster.svg import svg_of
     from gostore.viz.figures import plot
-    from gostore.viz.graph import graph_of
+    from gostore.viz.live.widget import ClusterView, GraphView
     from gostore.viz.prediction import predict
-    from gostore.viz.spacetime import space_time
-    from gostore.viz.svg import svg_of
-    from gostore.viz.widget import ClusterView, GraphView
+    from gostore.viz.spacetime.model import space_time
 
 __all__ = ["ClusterView", "GraphView", "graph_of", "plot", "predict", "space_time", "svg_of"]
 
 _HOMES = {
-    "ClusterView": "gostore.viz.widget",
-    "GraphView": "gostore.viz.widget",
-    "graph_of": "gostore.viz.graph",
+    "ClusterView": "gostore.viz.live.widget",
+    "GraphView": "gostore.viz.live.widget",
+    "graph_of": "gostore.viz.cluster.graph",
     "plot": "gostore.viz.figures",
     "predict": "gostore.viz.prediction",
-    "space_time": "gostore.viz.spacetime",
-    "svg_of": "gostore.viz.svg",
+    "space_time": "gostore.viz.spacetime.model",
+    "svg_of": "gostore.viz.cluster.svg",
 }
 
 __getattr__, __dir__ = lazy(__name__, _HOMES, extra="notebook")

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 from xml.etree import ElementTree
 
-from gostore.viz.graph import graph_of
+from gostore.viz.cluster.graph import graph_of
+from gostore.viz.cluster.svg import MIDDLE, RING_PX, svg_of
+from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_of
 from gostore.viz.palette import INK
 from gostore.viz.saving import draw
-from gostore.viz.scene import cluster_picture, graph_picture, ring_of
-from gostore.viz.svg import MIDDLE, RING_PX, svg_of
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -21,8 +21,8 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
     """Draw a cluster snapshot or any networkx graph, and return the matplotlib axes.
 
     A snapshot, or a graph made from one, is drawn as the token ring with its nodes. Other graphs are drawn as
-    :func:`gostore.viz.scene.graph_picture` describes. Without ``ax``, a new figure of 5 x 5 inches is created; its axes
-    have ``save("ring.pdf")``, and ``.figure`` can be resized.
+    :func:`gostore.viz.cluster.view_model.graph_picture` describes. Without ``ax``, a new figure of 5 x 5 inches is
+    created; its axes have ``save("ring.pdf")``, and ``.figure`` can be resized.
     """
     from matplotlib.transforms import Affine2D
 

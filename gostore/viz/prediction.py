@@ -19,8 +19,8 @@ import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.viz.assets import HOME, build_widget_module
-from gostore.viz.placed import FallbackWidget
-from gostore.viz.still import live
+from gostore.viz.static_image import live
+from gostore.viz.widget_base import FallbackWidget
 
 CHOICES_MAX: Final = 12
 

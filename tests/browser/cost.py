@@ -25,7 +25,7 @@ import driver
 import psutil
 
 import gostore as gs
-from gostore.viz.page import LiveViewServer
+from gostore.viz.live.web_page import LiveViewServer
 
 SETTLE_S: Final = 6.0
 """The election and the first repair are over, and the page has its fonts."""

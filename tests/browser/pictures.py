@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple
 import driver
 
 import gostore as gs
-from gostore.viz.page import LiveViewServer
+from gostore.viz.live.web_page import LiveViewServer
 
 SCREENS: Final = {"laptop150": (1280, 720, 1.5), "narrow": (900, 1000, 1.0), "hall": (1920, 1080, 1.0)}
 """Name -> CSS pixels, and device pixels for each of them."""

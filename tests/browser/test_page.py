@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.viz.page import LiveViewServer
+from gostore.viz.live.web_page import LiveViewServer
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
 

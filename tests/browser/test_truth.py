@@ -22,7 +22,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
-from gostore.viz.page import LiveViewServer
+from gostore.viz.live.web_page import LiveViewServer
 from tests.support.truth import READ, contradictions, seconds
 
 ACTIONS = int(os.environ.get("TRUTH_ACTIONS", "200"))

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from gostore.viz.recording import build_playback
+from gostore.viz.live.journal_player import build_playback
 from tests.support.modules import load
 
 HERE = Path(__file__).parent

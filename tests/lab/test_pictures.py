@@ -14,8 +14,8 @@ from gostore.lab.labs import Lab, find_labs, labs_folder
 from gostore.lab.proof import Mistake, mistakes_of
 from gostore.lab.ui.open_lab import OpenLab
 from gostore.trace import Causality
-from gostore.viz.spacetime import SpaceTime
-from gostore.viz.violation import events_of
+from gostore.viz.spacetime.model import SpaceTime
+from gostore.viz.spacetime.violation import events_of
 from tests.support import seeds
 
 LABS = {lab.name: lab for lab in find_labs(labs_folder()) if lab.kind == "protocol"}

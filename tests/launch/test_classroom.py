@@ -18,7 +18,7 @@ from gostore.core.errors import BadRequest, ConfigError, NotSupported, Unreachab
 from gostore.launch.classroom import Classroom, new_secret
 from gostore.launch.invitation import JoinCode
 from gostore.launch.seat import node_name
-from gostore.viz.moment import moment_of
+from gostore.viz.cluster.state import moment_of
 
 STUDENT = Path(__file__).with_name("student.py")
 CONDITION_TIMEOUT_S = 300.0

@@ -58,7 +58,7 @@ class Clock:
 
 @pytest.fixture
 def player(monkeypatch: pytest.MonkeyPatch) -> Player:
-    monkeypatch.setattr("gostore.viz.still.show", lambda data, place, *, update=False: None)
+    monkeypatch.setattr("gostore.viz.static_image.show", lambda data, place, *, update=False: None)
     return gs.play(Turn, 2)
 
 
@@ -254,7 +254,7 @@ def test_a_picture_takes_the_place_of_a_game_only_where_the_game_returns_by_itse
 ) -> None:
     """VS Code and Colab load a widget with its output, which an update would replace."""
     kept: list[bool] = []
-    monkeypatch.setattr("gostore.viz.still.show", lambda data, place, *, update=False: kept.append(update))
+    monkeypatch.setattr("gostore.viz.static_image.show", lambda data, place, *, update=False: kept.append(update))
     monkeypatch.setenv("VSCODE_PID", "1")
     player._ipython_display_()
     player._handle_custom_msg({"type": "act", "option": 0}, [])

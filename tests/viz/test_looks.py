@@ -2,10 +2,10 @@
 
 import pytest
 
-from gostore.viz.graph import ClusterGraph
-from gostore.viz.moment import LOOKS
-from gostore.viz.scene import cluster_picture
-from gostore.viz.svg import svg_of
+from gostore.viz.cluster.graph import ClusterGraph
+from gostore.viz.cluster.state import LOOKS
+from gostore.viz.cluster.svg import svg_of
+from gostore.viz.cluster.view_model import cluster_picture
 
 
 @pytest.mark.parametrize(

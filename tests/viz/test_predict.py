@@ -17,7 +17,7 @@ CHOICES = ["nobody", "n1", "everybody"]
 @pytest.fixture
 def shown(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, str]]:
     found: list[dict[str, str]] = []
-    monkeypatch.setattr("gostore.viz.still.show", lambda data, place, *, update=False: found.append(data))
+    monkeypatch.setattr("gostore.viz.static_image.show", lambda data, place, *, update=False: found.append(data))
     return found
 
 

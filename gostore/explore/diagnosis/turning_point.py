@@ -43,7 +43,7 @@ from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack
-from gostore.viz.scene import plural
+from gostore.viz.cluster.view_model import plural
 
 NETWORKS_OF: Final = {"lossy": "once", "fifo": "fifo"}
 """Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""

@@ -13,9 +13,9 @@ import traitlets
 from gostore.lab.grading.grader import GIVEN
 from gostore.lab.results import NOT_RUN, CheckResult, Grade
 from gostore.viz.assets import build_widget_module
-from gostore.viz.diagram import SpaceTimeWidget
-from gostore.viz.placed import FallbackWidget
-from gostore.viz.still import live, supports_placeholders
+from gostore.viz.spacetime.widget import SpaceTimeWidget
+from gostore.viz.static_image import live, supports_placeholders
+from gostore.viz.widget_base import FallbackWidget
 
 SAME: Final = "the same as above"
 FAILED: Final = " failed in "

@@ -20,9 +20,9 @@ from gostore.check.requests import as_model
 from gostore.core.errors import BadRequest
 from gostore.viz.assets import build_widget_module
 from gostore.viz.palette import DROP, INK, LINE, MUTED, OKABE_ITO, PAPER
-from gostore.viz.placed import FallbackWidget
 from gostore.viz.saving import save
-from gostore.viz.still import live_image
+from gostore.viz.static_image import live_image
+from gostore.viz.widget_base import FallbackWidget
 
 BARS_MAX: Final = 12
 SPAN: Final = 12.0

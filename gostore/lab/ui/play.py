@@ -19,8 +19,8 @@ from gostore.lab.checks import Draws, Wrong
 from gostore.lab.labs import Lab
 from gostore.play import play
 from gostore.play.player import make_player, open_failure
-from gostore.viz.steps import Steps
-from gostore.viz.violation import events_of
+from gostore.viz.spacetime.step_player import Steps
+from gostore.viz.spacetime.violation import events_of
 
 if TYPE_CHECKING:
     from gostore.core.slots import PolicySource

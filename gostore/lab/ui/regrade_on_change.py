@@ -14,8 +14,8 @@ from gostore.core.errors import GoStoreError
 from gostore.core.slots import PolicySource
 from gostore.lab.ui.grade_table import NotebookGrade, Table
 from gostore.usercode.capture.from_object import policy_source
-from gostore.viz import still
-from gostore.viz.diagram import SpaceTimeWidget
+from gostore.viz import static_image
+from gostore.viz.spacetime.widget import SpaceTimeWidget
 
 if TYPE_CHECKING:
     from gostore.lab.ui.open_lab import OpenLab
@@ -57,7 +57,7 @@ class GradeWatcher:
     def _look(self, *_: object) -> None:
         cls = self._shell.user_ns.get(self._name)
         if isinstance(cls, type) and self._renew(cls):
-            still.show(self._bundle, self._place, update=True)
+            static_image.show(self._bundle, self._place, update=True)
 
     def _renew(self, cls: type) -> bool:
         """Regrade the class if its source has changed, and return whether the output needs updating."""
@@ -86,4 +86,4 @@ class GradeWatcher:
         return str(self._bundle["text/plain"])
 
     def _ipython_display_(self) -> None:
-        still.show(self._bundle, self._place)
+        static_image.show(self._bundle, self._place)

@@ -14,7 +14,7 @@ from IPython.core.interactiveshell import InteractiveShell
 import gostore as gs
 from gostore.lab.ui.grade_table import SAME, NotebookGrade, Table
 from gostore.lab.ui.regrade_on_change import GradeWatcher
-from gostore.viz.spacetime import SpaceTime
+from gostore.viz.spacetime.model import SpaceTime
 from tests.support.modules import load
 
 LABS = Path(__file__).parents[3] / "labs"
@@ -144,7 +144,9 @@ def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(InteractiveShell, "initialized", lambda: True)
     monkeypatch.setattr(InteractiveShell, "instance", lambda: shell)
     shown: list[str] = []
-    monkeypatch.setattr("gostore.viz.still.show", lambda data, place, *, update=False: shown.append(data["text/html"]))
+    monkeypatch.setattr(
+        "gostore.viz.static_image.show", lambda data, place, *, update=False: shown.append(data["text/html"])
+    )
 
     def run_cell(name: str, text: str) -> None:
         path = tmp_path / f"{name}.py"

@@ -1,6 +1,6 @@
 // The live view's front end: plain DOM, SVG and one canvas, with no libraries, external URLs or build step.
 //
-// Theory of operation. The model holds two traits, which Python (gostore.viz.scene) sends ready to draw:
+// Theory of operation. The model holds two traits, which Python (gostore.viz.cluster.view_model) sends ready to draw:
 //   picture  names, labels, colours, positions, the gauges' points and the ticker's lines; it changes about once per
 //            second, and immediately when a node's state changes
 //   ring     the token arcs; it is large, and changes only with the epoch

@@ -1,0 +1,237 @@
+"""Generates the live view's "why?" explanations from the cluster's current state and its recent events.
+
+The functions are pure. Each topic has a name, such as ``node:n3``, ``group:shard 4``, ``gauge:missing`` or ``master``.
+A picture includes all its explanations, so they match the instant that it shows, even during a rewind or without a
+kernel. Definitions of terms are in ``words.js``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from gostore.core.events import Event
+from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.partitions import majority, replica_shortfall, voters_of
+from gostore.viz.cluster.raft_panel import GROUPS_MAX
+from gostore.viz.cluster.recent_events import DEADLY, RecentEvents, affected_nodes
+from gostore.viz.cluster.state import GONE, DisplayState
+
+GAUGES: Final = ("calls", "gossip", "commits", "missing")
+
+Words = tuple[str, str]
+"""An explanation, as (title, text)."""
+
+
+def build_explanations(moment: DisplayState) -> dict[str, list[str]]:
+    """Return all "why?" explanations for one picture, as a mapping from topic name to ``[title, text]``."""
+    names = [f"node:{name}" for name in moment.states]
+    names += [f"group:{group['name']}" for group in moment.groups[:GROUPS_MAX]]
+    if moment.snapshot.get("kind") != "protocol":
+        names += ["master", *(f"gauge:{name}" for name in GAUGES)]
+    return {name: list(why(name, moment)) for name in names}
+
+
+def why(about: str, moment: DisplayState) -> Words:
+    """Return the title and text that explain the topic ``about``. For an unknown topic, the text says so."""
+    kind, _, name = about.partition(":")
+    if kind == "node" and name in moment.states:
+        return _node(name, moment)
+    if kind == "group" and (group := next((g for g in moment.groups if g["name"] == name), None)):
+        return _group(group, moment)
+    if kind == "gauge":
+        return _gauge(name, moment)
+    if kind == "master":
+        return _master(moment)
+    return f"Why {name or about}?", "No information about it is available."
+
+
+def _node(name: str, moment: DisplayState) -> Words:
+    state, past = moment.states[name], moment.past
+    match state:
+        case "down" | "stopped":
+            return _dead(name, moment)
+        case "paused":
+            since = past.last("fault", fault="pause", arguments={"node": name})
+            when = f" since {past.at(since)}" if since else ""
+            return f"Why is {name} paused?", f"Its process is suspended{when}: it runs no code, and answers nobody."
+        case "cut off":
+            return _cut_off(name, moment)
+        case "starting":
+            return f"Why is {name} starting?", (
+                "Its process has just been started. It reads its disk, and then joins the others."
+            )
+        case "joining":
+            healed = past.healed()
+            given_up = moment.node(name).get("state") in GONE
+            if healed and given_up:
+                return f"Why is {name} joining?", (
+                    f"The network was healed at {past.at(healed)}. The members had declared {name} offline while "
+                    "it was cut off; now it comes back and catches up."
+                )
+            return f"Why is {name} joining?", "It runs, and gets its part of the ring and the data that belong there."
+        case "leaving":
+            return f"Why is {name} leaving?", "It was asked to leave, and hands over its data first."
+        case "suspected":
+            first = past.last("suspect", member=name)
+            when = f" since {past.at(first)}" if first else ""
+            return f"Why is {name} suspected?", (
+                f"{', '.join(moment.doubts[name])} got no answer from it{when}, neither directly nor through other "
+                f"nodes. Unless {name} refutes this in time, the members declare it offline."
+            )
+    if moment.sides:
+        cut, votes = _cut(name, moment)
+        return f"Why can {name} decide?", f"{cut} On its side: {votes}, a majority."
+    if moment.master == name:
+        return _master(moment)
+    ready = past.started(name)
+    when = f", since {past.at(ready)}" if ready else ""
+    return f"How is {name}?", f"It runs{when}, answers the others, and every node counts it as a member."
+
+
+def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
+    """Return a sentence that describes the partition, and a phrase that counts the voters on this node's side."""
+    side = next(side for side in moment.sides if name in side.nodes)
+    fault = moment.past.cut(name)
+    when = f" at {moment.past.at(fault)}" if fault else ""
+    voters = voters_of(moment.snapshot)
+    others = [other for other_side in moment.sides if other_side is not side for other in other_side.nodes]
+    return (
+        f"The network was cut{when}: no message passes between {names_of(side.nodes)} on one side, "
+        f"and {names_of(others)}.",
+        f"{sum(voter in side.nodes for voter in voters)} of the {len(voters)} nodes that vote",
+    )
+
+
+def _cut_off(name: str, moment: DisplayState) -> Words:
+    cut, votes = _cut(name, moment)
+    return f"Why is {name} cut off?", (
+        f"{cut} On its side: {votes}, which is not a majority; {name} runs, but cannot decide. To the others, a node "
+        "that is out of reach looks like a dead one."
+    )
+
+
+def _dead(name: str, moment: DisplayState) -> Words:
+    node, past = moment.node(name), moment.past
+    life = node.get("life")
+    if life == "stopped" and not moment.snapshot.get("running", True):
+        return f"Why is {name} stopped?", "It was stopped with the whole cluster."
+    events = past.life(name)
+    words, end = _end(name, life, events, past)
+    member_events = [
+        e for e in events if e.kind == "member" and e.data["member"] == name and (not end or e.stamp >= end.stamp)
+    ]
+    if moment.states[name] == "stopped":
+        bye = next((e for e in member_events if e.data["state"].lower() == "disconnecting"), None)
+        when = f" at {past.at(bye)}" if bye else ""
+        return f"Why is {name} stopped?", f"It was stopped properly{when}: it said goodbye, so no node suspected it."
+    suspect = next((e for e in events if e.kind == "suspect" and e.data["member"] == name
+                    and (end is None or e.stamp >= end.stamp)), None)  # fmt: skip
+    if suspect is not None:
+        after = f", {past.seconds(suspect) - past.seconds(end):.1f} s later" if end else ""
+        words += f" {suspect.node} was the first to suspect it{after}."
+    gone = next((e for e in member_events if e.data["state"].lower() in GONE), None)
+    if gone is not None:
+        words += f" At {past.at(gone)} the members declared it offline (epoch {gone.data['epoch']})."
+    elif node["state"] not in GONE:
+        words += " The others have not agreed yet that it is down."
+    return f"Why is {name} down?", words
+
+
+def _end(name: str, life: str | None, events: Sequence[Event], past: RecentEvents) -> tuple[str, Event | None]:
+    """Return a sentence on why a node stopped, and the responsible event. ``life`` is empty for an unknown process."""
+    for event in reversed(events):
+        if event.node == name and event.kind == "node_stopping":
+            return f"It gave up at {past.at(event)}: {event.data['reason']}.", event
+        if event.node == name and event.kind == "node_failed":
+            return f"It failed at {past.at(event)} in {event.data['callback']}: {event.data['error']}.", event
+        hit = event.kind == "fault" and name in affected_nodes(event.data.get("arguments") or {})
+        if hit and event.data["fault"] in DEADLY:
+            return f"Its process was killed at {past.at(event)}, as by a crash.", event
+    if life:
+        return "Its process has ended.", None
+    cut = past.cut(name)
+    if cut is not None and name in affected_nodes(cut.data.get("arguments") or {}):
+        return f"The network was cut at {past.at(cut)}, and nobody knows whether it still runs.", cut
+    return "It does not answer any more.", None
+
+
+def _master(moment: DisplayState) -> Words:
+    if not moment.master:
+        return "Why is there no master?", "The nodes that may become master have no majority, or are still voting."
+    masters = next((group for group in moment.groups if group["name"] == "masters"), None)
+    if masters and masters["leader"]:
+        return f"Why is {moment.master} the master?", _group(masters, moment)[1]
+    return f"Why is {moment.master} the master?", "It leads the group that keeps the list of members."
+
+
+def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
+    name, leader, voters, past = group["name"], group["leader"], group["voters"], moment.past
+    alone = ""
+    if group.get("decides_alone"):
+        alone = f" Only {group['decides_alone']} can vote: the group cannot survive its loss."
+    if not leader:
+        if group["state"] == "no quorum":
+            away = [f"{voter} ({moment.states.get(voter, 'removed')})" for voter in voters
+                    if moment.states.get(voter) not in ("online", "suspected")]  # fmt: skip
+            return f"Why can {name} not decide?", (
+                f"Of its voters {', '.join(voters)} these are missing: {', '.join(away)}. "
+                f"The others are not a majority, and must wait.{alone}"
+            )
+        if moment.sides and not any(majority(side.nodes, voters) for side in moment.sides):
+            return f"Why does {name} have no leader?", (
+                f"The network is cut, and no side has a majority of its voters, {', '.join(voters)}: "
+                "no candidate can win."
+            )
+        return (
+            f"Why does {name} have no leader?",
+            f"Its last leader does not answer any more; the others vote for another.{alone}",
+        )
+    won = past.last("raft_leader", group=name, leader=leader)
+    need = len(voters) // 2 + 1
+    if won is None:
+        return (
+            f"Why does {leader} lead {name}?",
+            f"It won an election (term {group['term']}) before the journal begins.{alone}",
+        )
+    agreed = (
+        f"At least {need} of {len(voters)} voted for it, which is a majority: "
+        f"term {won.data['term']} began at {past.at(won)}."
+    )
+    before = past.last("raft_leader", before=won, group=name)
+    if before is None or before.data["leader"] == leader:
+        return f"Why does {leader} lead {name}?", f"It was the first to ask for votes. {agreed}{alone}"
+    old = before.data["leader"]
+    fault = past.deposed(old, leader, before, won)
+    missed = past.last("suspect", before=won, member=old)
+    if fault is not None:
+        reason = (
+            f"{old} led until {past.at(fault)} ({fault.data['fault']}). "
+            f"Then {leader} received no heartbeat from it and asked for votes."
+        )
+    elif missed is not None and missed.stamp > before.stamp:
+        reason = f"{old} led before. {leader} received no heartbeat from it for a while, and asked for votes."
+    else:  # the journal does not show which of the two happened
+        when = "before a node stops" if name == "masters" else "when the first of a shard's owners on the ring is back"
+        reason = f"{old} led before. It handed over, as happens {when}, or {leader} missed its heartbeat for a moment."
+    return f"Why does {leader} lead {name}?", f"{reason} {agreed}{alone}"
+
+
+def _gauge(name: str, moment: DisplayState) -> Words:
+    nodes = moment.snapshot["nodes"]
+    if name != "missing":
+        counts = {node["name"]: int((node.get("counters") or {}).get(name, 0)) for node in nodes}
+        first, count = max(counts.items(), key=lambda item: item[1], default=("", 0))
+        return "Who does most of it?", f"{first}, with {count:,} since its start." if count else "Nobody yet."
+    if not moment.missing:
+        return "Are copies missing?", "No: every chunk has as many copies as it should."
+    down = [f"{node['name']} ({node.get('chunks', 0):,})" for node in nodes if moment.states[node["name"]] == "down"]
+    title = f"Why are {moment.missing:,} copies missing?" if moment.missing > 1 else "Why is one copy missing?"
+    where = (
+        f"They were on nodes that are down: {', '.join(down)}." if down else "The nodes that hold them have changed."
+    )
+    if replica_shortfall(moment.snapshot):
+        return title, f"{where} Too few nodes are left to hold new ones."
+    started = moment.past.last("repair_started")
+    now = f"Repair began at {moment.past.at(started)}." if started else "Repair begins when the members have agreed."
+    return title, f"{where} {now}"

@@ -1,0 +1,105 @@
+"""Descriptions of injected faults, shared by the live view and the space-time diagrams."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from gostore.faults.vocabulary import CHANCES
+from gostore.viz.cluster.view_model import format_bytes
+
+
+def fault_words(data: Mapping[str, Any]) -> str:
+    """Describe a ``fault`` event, given its data. An example is "messages to n3 take 0.5 s longer"."""
+    kind, arguments = str(data["fault"]), data.get("arguments") or {}
+    if (words := _WORDS.get(kind)) is not None:
+        return words(arguments)
+    return " ".join([kind.replace("_", " "), *(f"{name} {value}" for name, value in arguments.items())])
+
+
+def _partition(arguments: Mapping[str, Any]) -> str:
+    sides = [" ".join(map(str, group)) for group in arguments["groups"]]
+    if arguments.get("one_way"):
+        return f"no message gets from {sides[0]} to {' '.join(sides[1:])}"
+    return f"the network is cut: {' | '.join(sides)}"
+
+
+def _isolate(arguments: Mapping[str, Any]) -> str:
+    node = arguments["node"]
+    by_direction = {"out": f"no message leaves {node}", "in": f"no message reaches {node}"}
+    return by_direction.get(str(arguments.get("direction")), f"{node} is cut off")
+
+
+def _heal(arguments: Mapping[str, Any]) -> str:
+    if "node" in arguments:
+        return f"{arguments['node']} receives from {arguments.get('peer') or 'all others'} again"
+    return f"the {arguments['fault']} is over" if arguments.get("fault") else "the network is whole again"
+
+
+def _messages(arguments: Mapping[str, Any]) -> str:
+    ends = [
+        f" {way} {' and '.join(map(str, arguments[end]))}"
+        for end, way in (("source", "from"), ("target", "to"))
+        if arguments.get(end)
+    ]
+    return f"messages{''.join(ends)}"
+
+
+def _delay(arguments: Mapping[str, Any]) -> str:
+    delay_s, jitter_s = arguments.get("delay_s", 0), arguments.get("jitter_s", 0)
+    if jitter_s:
+        return f"{_messages(arguments)} take {delay_s:g} to {delay_s + jitter_s:g} s longer"
+    return f"{_messages(arguments)} take " + (f"{delay_s:g} s longer" if delay_s else "no longer than usual")
+
+
+def _some(happens: str) -> Callable[[Mapping[str, Any]], str]:
+    def words(arguments: Mapping[str, Any]) -> str:
+        share = arguments.get("probability", 1)
+        return f"{'all' if share == 1 else f'{share * 100:g} % of' if share else 'no'} {_messages(arguments)} {happens}"
+
+    return words
+
+
+def _skew(arguments: Mapping[str, Any]) -> str:
+    node, offset_s, drift = arguments["node"], arguments.get("offset_s", 0), arguments.get("drift", 0)
+    clock = f"the clock of {node} is " + (
+        f"{abs(offset_s):g} s {'fast' if offset_s > 0 else 'slow'}" if offset_s else "right"
+    )
+    return clock + (f" and gains {drift * 100:g} %" if drift else "")
+
+
+def _slow_disk(arguments: Mapping[str, Any]) -> str:
+    sync_s = arguments.get("sync_s", 0)
+    return f"the disk of {arguments['node']} " + (f"takes {sync_s:g} s to sync" if sync_s else "syncs as usual")
+
+
+def _busy(arguments: Mapping[str, Any]) -> str:
+    wait_s = arguments.get("wait_s", 0)
+    return f"{arguments['node']} " + (f"waits {wait_s:g} s for a CPU" if wait_s else "no longer waits for a CPU")
+
+
+def _full_disk(arguments: Mapping[str, Any]) -> str:
+    free = arguments.get("free_bytes", 0)
+    state = "has free space again" if free < 0 else f"has {format_bytes(free)} left" if free else "is full"
+    return f"the disk of {arguments['node']} {state}"
+
+
+_WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
+    "partition": _partition,
+    "isolate": _isolate,
+    "heal": _heal,
+    "delay": _delay,
+    **{kind: _some(happens) for kind, happens in CHANCES.items()},
+    "kill": lambda a: f"{a['node']} is killed",
+    "restart": lambda a: f"{a['node']} starts again",
+    "pause": lambda a: f"{a['node']} is paused",
+    "resume": lambda a: f"{a['node']} is resumed",
+    "power_cut": lambda a: f"{a['node']} loses its power",
+    "skew": _skew,
+    "slow_disk": _slow_disk,
+    "busy": _busy,
+    "full_disk": _full_disk,
+    "corrupt": lambda a: f"one bit changes in {a['file']} of {a['node']}",
+    "lose_disk": lambda a: f"{a['node']} loses its disk",
+    "copy_disks": lambda a: "a second cluster " + ("runs from copies of the disks" if a.get("running") else "ends"),
+}

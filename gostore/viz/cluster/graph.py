@@ -1,0 +1,187 @@
+"""Converts a cluster snapshot to a networkx graph. ``cluster.graph()`` returns it, and all views are drawn from it.
+
+The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
+
+====================  ==================================================================================================
+``name``              the cluster's name
+``time_s``            seconds since the cluster started, on the testbed's clock
+``started_ms``        Unix time of the start in milliseconds; event times are shown relative to it
+``running``           false once the cluster has stopped, and before it starts (when ``begun`` is false too)
+``epoch``             the epoch of the newest membership view
+``master``            the master's name, or ``None``
+``replicas``          the number of replicas
+``shards``            the number of shards
+``placement``         the name of the placement class
+``world``             the backend, such as ``processes`` or ``simulated``
+``nodes``             in launch order; each has ``name``, ``state`` and, if known, ``alive``, ``paused``, ``suspect``
+                      (the nodes that suspect it), ``stale``, ``roles``, ``epoch``, ``incarnation``, ``address``,
+                      ``rest``, ``pid``, ``shards`` (those it leads), ``shards_held``, ``chunks``, ``bytes``,
+                      ``counters`` (cumulative) and ``life`` (the state of its process, as the testbed knows it)
+``arcs``              ``[start, end, owners]``: tokens as 16 hex digits, start <= token < end, and the preference list
+``replication``       the shards' replication policy: ``raft`` or a teaching mode; ``None`` until a node has reported it
+``groups``            the consensus groups, ``masters`` first, then the shards by number; see below
+``links``             the links with a fault: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
+``repair``            ``active``, ``missing`` (chunks with too few copies), ``copied`` (since this repair began)
+====================  ==================================================================================================
+
+Only ``name`` and the nodes' ``name`` and ``state`` are required.
+
+A group has ``name``, ``kind`` (``raft``, or the policy), ``state``, ``leader``, ``term``, ``quiet``, ``last`` and
+``committed`` (log indices), ``voters``, ``learners``, ``outgoing``, ``decides_alone`` (the only voter, or ``None``) and
+``replicas``. Its ``state`` is ``led``, ``election`` (there is a candidate), ``leaderless`` (no candidate yet),
+``no quorum`` (too few voters are alive) or ``unknown`` (no replica responds).
+
+A group's ``replicas`` maps each node to ``last`` (its last log index as known to the leader; ``None`` if unknown),
+``state`` (the leader's progress state for it: ``probe``, ``replicate``, ``snapshot`` or ``None``), ``member``, ``down``
+(dead or paused) and ``stale`` (it did not respond). If the replica has reported them, there are also ``role``,
+``term``, ``applied``, ``snapshot`` (the index of its latest snapshot), ``installed`` (the number of snapshots received
+from a leader), ``vote`` (in this term) and ``timer`` (seconds left and total length of its election timeout; ``None``
+if none is running). During a snapshot transfer, ``sent_bytes`` of about ``size_bytes`` have been sent.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.plain import plain_fields
+from gostore.viz.cluster.partitions import PartitionSide
+from gostore.viz.cluster.state import LOOKS, moment_of
+from gostore.viz.palette import identities
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+TOKENS: Final = 1 << 64
+"""Number of positions on the ring. Ring tokens are 64-bit integers."""
+
+
+class ClusterGraph:
+    """The graph of a cluster snapshot, with colours and positions for drawing.
+
+    It offers the part of networkx's interface that the views read, so they work without networkx installed.
+    """
+
+    def __init__(self, snapshot: Mapping[str, Any]) -> None:
+        self.graph = {key: value for key, value in snapshot.items() if key not in ("nodes", "links")}
+        moment = moment_of(snapshot)
+        self.graph["sides"] = sides = moment.sides
+        self._nodes: dict[str, dict[str, Any]] = {}
+        self._edges: dict[tuple[str, str], dict[str, Any]] = {}
+        nodes: Sequence[Mapping[str, Any]] = snapshot["nodes"]
+        shares, pairs = _shares(snapshot.get("arcs", ()))
+        positions = dict(
+            zip(order_around_ring([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True)
+        )
+        for node, (color, texture) in zip(nodes, identities(len(nodes)), strict=True):
+            name = node["name"]
+            fields = {key: value for key, value in node.items() if key != "name"}
+            style = {"color": color, "texture": texture, "pos": positions[name], "look": LOOKS[moment.states[name]]}
+            self._nodes[name] = {**fields, **style, "share": shares.get(name, 0.0)}
+        for (first, other), share in pairs.items():
+            if first in self._nodes and other in self._nodes:
+                self._edges[first, other] = {"share": share}
+        for link in snapshot.get("links", ()):
+            if link["from"] in self._nodes and link["to"] in self._nodes:
+                edge = self._edges.setdefault((link["from"], link["to"]), {})
+                edge.update({key: value for key, value in link.items() if key not in ("from", "to")})
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._nodes)
+
+    def __len__(self) -> int:
+        return len(self._nodes)
+
+    def nodes(self, data: bool = True) -> Iterable[tuple[str, dict[str, Any]]]:
+        return self._nodes.items()
+
+    def edges(self, data: bool = True) -> Iterable[tuple[str, str, dict[str, Any]]]:
+        return [(a, b, edge) for (a, b), edge in self._edges.items()]
+
+
+def graph_of(snapshot: Mapping[str, Any], *, plain: bool = False) -> nx.DiGraph:
+    """Convert a cluster snapshot to a directed networkx graph.
+
+    Each node has the snapshot's fields and these attributes: ``color`` (``#rrggbb``); ``texture`` (a number, 0 for
+    none); ``pos`` (x, y in -1..1 with y downwards; the first node is at the top, the others follow clockwise, and the
+    nodes on one side of a partition are adjacent); ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`); and
+    ``share`` (the fraction of the ring of which it is the first owner, 0..1).
+
+    An edge a -> b has the snapshot's data on the link a -> b, and ``share``: the fraction of the ring of which a is the
+    first owner and b a replica. ``graph.graph`` holds the rest of the snapshot, and ``sides``
+    (:mod:`gostore.viz.cluster.partitions`). Raises ``KeyError`` if a name or state is missing.
+
+    If ``plain`` is true, all attributes are numbers or strings, as ``networkx.write_graphml``, ``write_gexf`` and
+    ``write_gml`` require; ``x`` and ``y`` then replace ``pos``.
+    """
+    import networkx as nx
+
+    drawn = ClusterGraph(snapshot)
+    values = plain_fields if plain else dict
+    graph = nx.DiGraph(**values(drawn.graph))
+    for name, fields in drawn.nodes():
+        x, y = fields["pos"]
+        graph.add_node(name, **values({**fields, "pos": None, "x": x, "y": y} if plain else fields))
+    graph.add_edges_from((a, b, values(fields)) for a, b, fields in drawn.edges())
+    return graph
+
+
+def circle(count: int) -> list[tuple[float, float]]:
+    """Return ``count`` evenly spaced points on the unit circle, clockwise from the top, with y pointing down."""
+    turns = [2 * math.pi * i / max(count, 1) for i in range(count)]
+    return [(math.sin(turn), -math.cos(turn)) for turn in turns]
+
+
+def order_around_ring(names: Sequence[str], sides: Sequence[PartitionSide]) -> list[str]:
+    """Return the order in which to draw the nodes, clockwise from the top.
+
+    This is the launch order, unless the network is partitioned. The nodes of each side are then made adjacent, so that
+    one boundary can enclose them. Nodes that are down or paused belong to no side and keep their positions.
+    """
+    group_of = {name: i for i, side in enumerate(sides) for name in side.nodes}
+    order = [name for name in names if name in group_of]
+    boundaries = sum(group_of[a] != group_of[b] for a, b in zip(order, order[1:] + order[:1], strict=True))
+    if boundaries <= len(sides):
+        return list(names)
+    best: list[int] = []
+    unmoved_max = -1
+    for first in range(len(sides)):
+        turn = [*range(first, len(sides)), *range(first)]
+        layout = [side for side in turn for _ in sides[side].nodes]
+        for start in range(len(layout)):
+            rotated = layout[start:] + layout[:start]
+            unmoved = sum(side == group_of[name] for side, name in zip(rotated, order, strict=True))
+            if unmoved > unmoved_max:
+                best, unmoved_max = rotated, unmoved
+    waiting = [[name for side, name in zip(best, order, strict=True) if group_of[name] == i != side]
+               for i in range(len(sides))]  # fmt: skip
+    moved = iter(
+        [name if group_of[name] == side else waiting[side].pop(0) for side, name in zip(best, order, strict=True)]
+    )
+    return [next(moved) if name in group_of else name for name in names]
+
+
+def turn_of(token: str) -> float:
+    """Return the position of a ring token (16 hex digits) as a fraction of a clockwise turn from the top, below 1."""
+    # Use only the top 52 bits, which fit in a float, so that the last token does not round up to a full turn.
+    return (int(token, 16) >> 12) / (1 << 52)
+
+
+def width_of(start: str, end: str) -> float:
+    """Return the fraction of the ring between two tokens, 0 < width <= 1. Equal tokens mean the whole ring."""
+    return ((int(end, 16) - int(start, 16)) % TOKENS or TOKENS) / TOKENS
+
+
+def _shares(arcs: Iterable[Sequence[Any]]) -> tuple[dict[str, float], dict[tuple[str, str], float]]:
+    """Return the fraction of the ring for each first owner, and for each pair (first owner, replica)."""
+    shares: dict[str, float] = {}
+    pairs: dict[tuple[str, str], float] = {}
+    for start, end, owners in arcs:
+        if not owners:
+            continue
+        width = width_of(start, end)
+        shares[owners[0]] = shares.get(owners[0], 0.0) + width
+        for other in owners[1:]:
+            pairs[owners[0], other] = pairs.get((owners[0], other), 0.0) + width
+    return shares, pairs

@@ -1,0 +1,225 @@
+"""The live view's headline: one sentence on what is happening in the cluster, and one on what it means.
+
+The text is meant to be read in a lecture hall, and is a pure function of a
+:class:`~gostore.viz.cluster.state.DisplayState`. The most serious problem comes first, and every node that is not
+online is named.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from gostore.viz.cluster.partitions import replica_shortfall
+from gostore.viz.cluster.recent_events import CUTS
+from gostore.viz.cluster.state import GONE, DisplayState
+
+NUMBERS: Final = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
+NAMED_MAX: Final = 6
+SHARDS_NAMED_MAX: Final = 3
+
+
+def story_of(moment: DisplayState) -> dict[str, str]:
+    """Return the headline as ``{"head", "more"}``: what is happening, and what it means."""
+    head, more = _story(moment)
+    return {"head": head, "more": more}
+
+
+def news_of(moment: DisplayState) -> str:
+    """Return a headline that omits the consequences, for use while the audience is asked to predict them."""
+    return f"The network is cut. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
+
+
+def _story(moment: DisplayState) -> tuple[str, str]:
+    if not moment.snapshot.get("begun", True):
+        return "The cluster has not been started.", "Write cluster = await gs.launch(5), and open the view again."
+    if not moment.snapshot.get("running", True):
+        return "The cluster has stopped.", "This is the last picture of it."
+    if moment.snapshot.get("kind") == "protocol":
+        return _protocol(moment)
+    if moment.sides:
+        return _partition(moment)
+    down = moment.named("down")
+    if down:
+        return _troubles(moment), " ".join(_after_a_death(moment, down))
+    if troubles := _troubles(moment):
+        if _returning(moment):
+            return "The network is whole again.", f"{troubles} {_what_next(moment)}"
+        return troubles, _what_next(moment)
+    if moment.missing:
+        return "Copies are being made.", f"{_copies(moment.missing).capitalize()} missing."
+    online, stopped = moment.named("online"), moment.named("stopped")
+    head = f"{number_of(len(online)).capitalize()} node{_s(online)}, all well."
+    away = f" {names_of(stopped)} {_is(stopped)} stopped." if stopped else ""
+    if moment.master is None:
+        return head, f"A master is being elected.{away}"
+    return head, f"{moment.master} is the master: it keeps the list of members.{away}"
+
+
+def _returning(moment: DisplayState) -> bool:
+    """Return whether all nodes that are not online are merely recovering from a partition that has healed."""
+    healed, names = moment.past.healed(), moment.named("joining", "suspected")
+    faults = [moment.past.blow(name) for name in names]
+    return (
+        healed is not None
+        and len(names) == len(moment.named(*_TROUBLES))
+        and all(fault is not None and fault.data["fault"] in CUTS and fault.stamp < healed.stamp for fault in faults)
+    )
+
+
+_TROUBLES: Final = ("down", "paused", "suspected", "starting", "joining", "leaving")
+
+
+def _troubles(moment: DisplayState, words: Sequence[str] = _TROUBLES) -> str:
+    """List the nodes that are not online, by state: ``n2 is down, n4 and n5 are joining.``"""
+    by_state = [(word, moment.named(word)) for word in words]
+    phrases = [f"{names_of(names)} {_is(names)} {word}" for word, names in by_state if names]
+    return f"{', '.join(phrases)}." if phrases else ""
+
+
+def _what_next(moment: DisplayState) -> str:
+    """Explain what happens with the nodes that are paused, suspected, starting, joining or leaving."""
+    if names := moment.named("paused"):
+        return f"{_subject(names)} {_do(names, 'run')} no code; to the others {_it(names)} {_do(names, 'look')} dead."
+    if names := moment.named("suspected"):
+        has = "has" if len(names) == 1 else "have"
+        return f"{_subject(names)} {has} not answered, and {has} a few seconds to refute the suspicion."
+    if names := moment.named("starting"):
+        return f"The others count {_them(names)} as a member again when {_it(names)} can answer."
+    if names := moment.named("joining"):
+        return f"{_subject(names)} {_do(names, 'get')} {_its(names)} part of the ring, and the data that belong there."
+    names = moment.named("leaving")
+    return f"{_subject(names)} {_do(names, 'hand')} over {_its(names)} data first."
+
+
+def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
+    """Explain, in a few sentences, the consequences of these nodes being down."""
+    lost = [group["name"] for group in moment.groups if group["state"] == "no quorum"]
+    if lost:
+        return [
+            f"{_count(len(lost), 'group')} cannot decide, as a majority of the voters is gone.",
+            f"Writes to {names_of(lost, SHARDS_NAMED_MAX)} wait until a majority is back.",
+        ]
+    if back := [name for name in down if moment.past.restarted(name)]:
+        return [f"{names_of(back)} {_is(back)} being started again."]
+    if not all(moment.node(name)["state"] in GONE for name in down):
+        return ["The others have not agreed on it yet: they wait for an answer for a moment."]
+    election = _election(moment)
+    its = _its(down)
+    if replica_shortfall(moment.snapshot):
+        more = [f"{_copies(moment.missing).capitalize()} missing."] if moment.missing else []
+        return [*election, f"The others do {its} work, but are too few to hold new copies.", *more]
+    if moment.missing:
+        return [*election, f"The others make new copies of what {_it(down)} held: {_copies(moment.missing)} missing."]
+    if (moment.snapshot.get("repair") or {}).get("active"):
+        return [*election, f"The others do {its} work, and check whether copies are missing."]
+    return [*election, f"The others do {its} work, and every file has all its copies."]
+
+
+def _election(moment: DisplayState) -> list[str]:
+    """Describe the election of a new master, if one is running or followed a fault; otherwise return no sentence."""
+    masters = next((group for group in moment.groups if group["name"] == "masters"), None)
+    if masters is None:
+        return []
+    if moment.master is None:
+        return ["A new master is being elected."]
+    won = moment.past.last("raft_leader", group="masters", leader=moment.master)
+    faults = [moment.past.blow(name) for name in moment.named("down", "cut off", "paused")]
+    if won is None or not any(fault is not None and fault.stamp < won.stamp for fault in faults):
+        return []
+    need, voters = len(masters["voters"]) // 2 + 1, len(masters["voters"])
+    votes = sum(
+        r.get("vote") == moment.master and r.get("term") == masters["term"] for r in masters["replicas"].values()
+    )
+    many = number_of(votes) if votes >= need else f"at least {number_of(need)}"
+    return [f"{moment.master} is the new master: {many} of {number_of(voters)} voted for it."]
+
+
+def _partition(moment: DisplayState) -> tuple[str, str]:
+    sides, snapshot = moment.sides, moment.snapshot
+    first, rest = sides[0], [name for side in sides[1:] for name in side.nodes]
+    also = f" {_troubles(moment)}".rstrip()
+    if not first.decides:
+        return (
+            f"The network is cut into {number_of(len(sides))} sides, and none has a majority.{also}",
+            "No node can change the list of members until the network heals.",
+        )
+    head = (
+        f"The network is cut: {number_of(len(first.nodes))} node{_s(first.nodes)} {_do(first.nodes, 'decide')}, "
+        f"{number_of(len(rest))} cannot.{also}"
+    )
+    election = "".join(f"{sentence} " for sentence in _election(moment))
+    if (policy := snapshot.get("replication")) not in (None, "raft"):
+        return head, f"{election}They decide who is a member. What each side reads and writes is up to {policy}."
+    others = sum(side.shards for side in sides[1:])
+    if others:
+        return (
+            head,
+            f"{election}The {number_of(len(first.nodes))} keep the list of members and can write to {first.shards} of "
+            f"{snapshot.get('shards') or 0} shards; the {number_of(len(rest))} can still write to {others}.",
+        )
+    refusal = f"{names_of(rest)} {_do(rest, 'refuse')} them, so nothing forks."
+    return head, f"{election}Writes go on at {names_of(first.nodes)}. {refusal}"
+
+
+def _protocol(moment: DisplayState) -> tuple[str, str]:
+    snapshot = moment.snapshot
+    protocol = snapshot.get("protocol") or "your protocol"
+    head = _troubles(moment, ("down", "paused"))
+    if moment.sides:
+        head = (
+            f"The network is cut between {' and '.join(names_of(side.nodes) for side in moment.sides)}. {head}".strip()
+        )
+    head = head or f"{number_of(len(moment.states)).capitalize()} nodes run {protocol}."
+    if "messages" not in snapshot:  # a recorded run has no message counts
+        return head, ""
+    return head, f"{sum(int(row.get('sent', 0)) for row in snapshot['messages']):,} messages so far."
+
+
+def _copies(count: int) -> str:
+    return "one copy is" if count == 1 else f"{count:,} copies are"
+
+
+def names_of(names: Sequence[str], most: int = NAMED_MAX) -> str:
+    """Join names into a phrase such as ``n1, n2 and n3``. Names beyond ``most`` are only counted."""
+    shown = list(names[:most])
+    if len(names) > most:
+        return f"{', '.join(shown)} and {len(names) - most} more"
+    return shown[0] if len(shown) == 1 else f"{', '.join(shown[:-1])} and {shown[-1]}"
+
+
+def number_of(count: int) -> str:
+    """Spell out a count of up to ten as a word. Larger counts are returned as digits."""
+    return NUMBERS[count] if count < len(NUMBERS) else str(count)
+
+
+def _count(count: int, word: str) -> str:
+    return f"{number_of(count).capitalize()} {word}{'s' if count != 1 else ''}"
+
+
+def _s(names: Sequence[str]) -> str:
+    return "" if len(names) == 1 else "s"
+
+
+def _do(names: Sequence[str], verb: str) -> str:
+    return f"{verb}s" if len(names) == 1 else verb
+
+
+def _is(names: Sequence[str]) -> str:
+    return "is" if len(names) == 1 else "are"
+
+
+def _its(names: Sequence[str]) -> str:
+    return "its" if len(names) == 1 else "their"
+
+
+def _them(names: Sequence[str]) -> str:
+    return "it" if len(names) == 1 else "them"
+
+
+def _it(names: Sequence[str]) -> str:
+    return "it" if len(names) == 1 else "they"
+
+
+def _subject(names: Sequence[str]) -> str:
+    return _it(names).capitalize()

@@ -1,0 +1,142 @@
+"""Derives the displayed state of a cluster at one instant: node states, leaders, and the number of missing copies.
+
+Every part of the view that names a state takes it from here: the node labels, the status chips, the headline, the
+"why?" explanations, the panels and the time bar. The testbed's knowledge (a process is dead or paused) takes precedence
+over the membership view. Suspicions raised by a node that was declared offline are ignored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from gostore.viz.cluster.partitions import PartitionSide, majority, sides_of
+from gostore.viz.cluster.recent_events import RecentEvents
+
+LOOKS: Final = {
+    "online": "ok",
+    "starting": "arriving",
+    "joining": "arriving",
+    "cut off": "cut",
+    "suspected": "suspect",
+    "paused": "paused",
+    "leaving": "departing",
+    "down": "gone",
+    "stopped": "gone",
+}
+"""Maps each displayed node state to the style in which such a node is drawn."""
+SILENT: Final = ("down", "stopped", "paused")
+"""The displayed node states in which a node responds to no messages."""
+
+GONE: Final = ("offline", "left")
+ARRIVING: Final = ("joining", "connecting")
+DEPARTING: Final = ("disconnecting", "leaving")
+
+
+@dataclass(frozen=True)
+class DisplayState:
+    """The state of a cluster at one instant, as the live view presents it.
+
+    ``states`` maps each node to a key of :data:`LOOKS`. ``doubts`` maps each node to the members that suspect it.
+    ``groups`` are the snapshot's Raft groups, with any leader removed that is down or cannot reach a quorum.
+    ``missing`` is the number of chunk copies that have yet to be made.
+    """
+
+    snapshot: Mapping[str, Any]
+    past: RecentEvents
+    sides: tuple[PartitionSide, ...]
+    states: Mapping[str, str]
+    doubts: Mapping[str, Sequence[str]]
+    groups: Sequence[Mapping[str, Any]]
+    master: str | None
+    missing: int
+
+    def named(self, *words: str) -> list[str]:
+        """Return the names of the nodes that are in one of these states, in launch order."""
+        return [name for name, state in self.states.items() if state in words]
+
+    def node(self, name: str) -> Mapping[str, Any]:
+        """Return the snapshot's entry for the node ``name``."""
+        entry: Mapping[str, Any] = next(node for node in self.snapshot["nodes"] if node["name"] == name)
+        return entry
+
+
+def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> DisplayState:
+    """Derive the displayed state from a snapshot (schema: :mod:`gostore.viz.cluster.graph`) and the recent events
+    ``past``.
+    """
+    past = past or RecentEvents(started_ms=snapshot.get("started_ms") or 0)
+    sides = sides_of(snapshot)
+    side_of = {name: side for side in sides for name in side.nodes}
+    members = {node["name"] for node in snapshot["nodes"] if _is_active_member(node)}
+    states, doubts = {}, {}
+    for node in snapshot["nodes"]:
+        name = node["name"]
+        side = side_of.get(name)
+        reachable = members if side is None else members.intersection(side.nodes)
+        doubts[name] = [other for other in node.get("suspect", ()) if other in reachable]
+        states[name] = state_of(node, side, doubted=bool(doubts[name]))
+        if states[name] == "down" and not node.get("life") and past.said_goodbye(name):
+            states[name] = "stopped"
+    groups = [_without_dead_leader(group, sides, states) for group in snapshot.get("groups") or ()]
+    below = snapshot.get("below")
+    return DisplayState(
+        snapshot=snapshot,
+        past=past,
+        sides=sides,
+        states=states,
+        doubts=doubts,
+        groups=groups,
+        master=_master(snapshot, groups, states),
+        missing=int((snapshot.get("repair") or {}).get("missing", 0) if below is None else below),
+    )
+
+
+def state_of(node: Mapping[str, Any], side: PartitionSide | None = None, *, doubted: bool | None = None) -> str:
+    """Return the displayed state of a node, a key of :data:`LOOKS`.
+
+    ``side`` is the node's side of a partition, if there is one. ``doubted`` tells whether members suspect it.
+    """
+    member, life = str(node.get("state", "online")), node.get("life")
+    if not node.get("alive", True):
+        return "stopped" if life == "stopped" or member == "left" else "down"
+    if node.get("paused"):
+        return "paused"
+    if side is not None and not side.decides:
+        return "cut off"
+    if life == "starting":
+        return "starting"
+    if member in GONE:  # a running process will rejoin; nothing is known about a remote one
+        return "joining" if life == "running" and member != "left" else "stopped" if member == "left" else "down"
+    if member in ARRIVING:
+        return "joining"
+    if member in DEPARTING:
+        return "leaving"
+    return "suspected" if (bool(node.get("suspect")) if doubted is None else doubted) else "online"
+
+
+def _is_active_member(node: Mapping[str, Any]) -> bool:
+    """Return whether this node's suspicions count: it is alive, not paused, and still a member."""
+    return bool(node.get("alive", True)) and not node.get("paused") and node.get("state", "online") not in GONE
+
+
+def _without_dead_leader(
+    group: Mapping[str, Any], sides: Sequence[PartitionSide], states: Mapping[str, str]
+) -> Mapping[str, Any]:
+    """Return the group with its leader removed if that leader is down, paused, or partitioned from a majority."""
+    leader, voters = group["leader"], group["voters"]
+    if leader is None:
+        return group
+    sides_able = [side for side in sides if majority(side.nodes, voters)]
+    if states.get(leader) not in SILENT and (not sides or any(leader in side.nodes for side in sides_able)):
+        return group
+    living = sum(states.get(voter) not in SILENT for voter in voters)
+    able = bool(sides_able) if sides else 2 * living > len(voters)
+    return {**group, "leader": None, "state": "leaderless" if able else "no quorum"}
+
+
+def _master(snapshot: Mapping[str, Any], groups: Sequence[Mapping[str, Any]], states: Mapping[str, str]) -> str | None:
+    """Return the leader of the masters' group, or the master that the members report if no groups are known yet."""
+    master = next((group["leader"] for group in groups if group["name"] == "masters"), snapshot.get("master"))
+    return master if master and states.get(master) not in (*SILENT, "cut off") else None

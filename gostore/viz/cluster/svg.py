@@ -1,0 +1,369 @@
+"""Renders the view model of a cluster or graph as static SVG in pure Python, for files and pages without widgets.
+
+``stable=True`` omits everything that would differ in another run of the same notebook (addresses, rates, times, the
+winner of an election). A saved notebook stores this version next to the widget, and nbval compares it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from itertools import combinations
+from typing import Any, Final
+from xml.sax.saxutils import escape, quoteattr
+
+from gostore.viz.cluster.animation import Moment, animate_frames
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
+from gostore.viz.svg_colors import printable
+
+RING_PX: Final = 440
+SIDE_PX: Final = 300
+MARGIN_PX: Final = 24
+MIDDLE: Final = (MARGIN_PX + RING_PX / 2, 42 + MARGIN_PX / 2 + RING_PX / 2)
+"""The centre of the token ring in the SVG document, as (x, y) in pixels."""
+BAND_PX: Final = 12
+FONT: Final = "font-family:system-ui,'DejaVu Sans',sans-serif"
+ON_RING_MIN: Final = 31
+"""With at least this many nodes, the nodes are drawn on the ring itself instead of inside it."""
+EVENTS_SHOWN: Final = 7
+
+TROUBLES: Final = ("suspect", "cut", "paused", "busy", "alone")
+TROUBLE: Final = "#b34e00"
+"""The text colour for unhealthy states: a vermilion that is dark enough to read."""
+
+
+TEXTURES: Final = (
+    "M0 8L8 0M-2 2L2-2M6 10L10 6", "M0 0L8 8M-2 6L2 10M6-2L10 2", "M4 0V8", "M0 4H8", "M0 8L8 0M0 0L8 8",
+    "M4 0V8M0 4H8", "M1 4H5M5 0H8M5 8H8",
+)  # fmt: skip
+"""SVG paths of the patterns that distinguish nodes of the same colour. They match those in ``stage.js``."""
+
+
+def svg_of(
+    picture: Picture,
+    ring: Mapping[str, Any] | None = None,
+    *,
+    stable: bool = False,
+    before: Sequence[Moment] = (),
+    paper: str = PAPER,
+) -> str:
+    """Render a picture as an SVG document of about 490 x 520 pixels, or 790 wide with the statistics panel.
+
+    ``before`` holds earlier frames, which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the
+    background colour.
+    """
+    full = picture["mode"] == "cluster" and not stable
+    width = RING_PX + 2 * MARGIN_PX + (SIDE_PX if full else 0)
+    height = RING_PX + 2 * MARGIN_PX + 30
+    parts = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
+        f'role="img" aria-label={quoteattr(picture_alt_text(picture))} style="{FONT}">',
+        _textures(picture),
+        f'<rect width="{width}" height="{height}" fill="{paper}"/>',
+        animate_frames(
+            [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in [*before, (picture, ring or {})]]
+        ),
+    ]
+    return printable("".join([*parts, "</svg>"]))
+
+
+def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
+    """Draw one frame: the ring with its nodes, and the headline or title above it."""
+    caption = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
+    full = picture["mode"] == "cluster" and not stable
+    title = picture["story"]["head"] if full else caption
+    # With many nodes the names are outside the ring, so shrink it to make space.
+    radius = RING_PX / 2 - (18 if len(picture["nodes"]) >= ON_RING_MIN else 0)
+    positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
+    parts = [text_at(MARGIN_PX, 30, title, size=15, weight=600)]
+    parts += _ring(ring, picture, MIDDLE, radius)
+    parts += _links(picture, positions)
+    parts += _walls(picture, MIDDLE, radius, positions)
+    parts += _nodes(picture, positions, stable=stable)
+    if full:
+        parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
+        parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
+    return "".join(parts)
+
+
+def _walls(
+    picture: Picture, middle: tuple[float, float], radius: float, places: Mapping[str, tuple[float, float, float]]
+) -> list[str]:
+    """Draw the boundaries around the sides of a partition that lack a quorum, like the front end's ``drawWalls``."""
+    if not picture.get("walls"):
+        return []
+    x, y, disc = next(iter(places.values()))
+    inner = max(math.hypot(x - middle[0], y - middle[1]) - disc - 14, 0.1 * radius)
+    out = []
+    for start, width in picture["walls"]:
+        ends = [(radius + 8, start), (inner, start), (inner, start + width), (radius + 8, start + width)]
+        first, last, back, end = (" ".join(f"{value:.1f}" for value in _at(middle, *spot)) for spot in ends)
+        arc = f"A{inner:.1f} {inner:.1f} 0 {int(width > 0.5)} 1 {back}"
+        out.append(
+            f'<path d="M{first}L{last}{arc}L{end}" fill="none" stroke="{DROP}" stroke-width="4" '
+            'stroke-dasharray="12 7"/>'
+        )
+    return out
+
+
+def node_places(
+    picture: Picture, middle: tuple[float, float], radius: float, *, ringed: bool
+) -> dict[str, tuple[float, float, float]]:
+    """Return the position and size of each node's disc, as (x, y, radius) in pixels."""
+    nodes = picture["nodes"]
+    ringed = ringed or picture["mode"] == "cluster"
+    if ringed:
+        on_ring = len(nodes) >= ON_RING_MIN
+        reach = radius - BAND_PX / 2 if on_ring else radius * 0.68
+    else:
+        on_ring, reach = False, radius * 0.88
+    gap = 2 * math.pi * reach / max(len(nodes), 1)
+    disc = min(26.0, gap * (0.3 if on_ring else 0.38)) if len(nodes) > 1 else 26.0
+    if not ringed:
+        disc = max(6.0, min(24.0, 0.42 * radius / math.sqrt(len(nodes) or 1)))
+    return {
+        node["id"]: (middle[0] + node["x"] * reach, middle[1] + node["y"] * reach, round(disc, 1)) for node in nodes
+    }
+
+
+def arc_path(middle: tuple[float, float], inner: float, outer: float, start: float, width: float) -> str:
+    """Return the SVG path of a segment of the ring. ``start`` and ``width`` are clockwise turns from the top."""
+    if width > 0.4:  # split it: near half a circle, the rounded end points do not determine the centre precisely
+        half = width / 2
+        return arc_path(middle, inner, outer, start, half) + arc_path(middle, inner, outer, start + half, half)
+    (x1, y1), (x2, y2) = _at(middle, outer, start), _at(middle, outer, start + width)
+    (x3, y3), (x4, y4) = _at(middle, inner, start + width), _at(middle, inner, start)
+    return (
+        f"M{x1:.1f} {y1:.1f}A{outer:g} {outer:g} 0 0 1 {x2:.1f} {y2:.1f}"
+        f"L{x3:.1f} {y3:.1f}A{inner:g} {inner:g} 0 0 0 {x4:.1f} {y4:.1f}Z"
+    )
+
+
+def merge_arcs(arcs: Sequence[Sequence[float]]) -> list[tuple[float, float, int]]:
+    """Merge adjacent ring arcs that have the same first owner, and return them as (start, width, first owner)."""
+    out: list[tuple[float, float, int]] = []
+    for start, width, owner, *_ in arcs:
+        if out and out[-1][2] == owner and abs(out[-1][0] + out[-1][1] - start) < 1e-6:
+            out[-1] = (out[-1][0], out[-1][1] + width, int(owner))
+        else:
+            out.append((start, width, int(owner)))
+    return out
+
+
+def _at(middle: tuple[float, float], radius: float, turn: float) -> tuple[float, float]:
+    return middle[0] + radius * math.sin(2 * math.pi * turn), middle[1] - radius * math.cos(2 * math.pi * turn)
+
+
+def _textures(picture: Picture) -> str:
+    used = sorted({node.get("texture", 0) for node in picture["nodes"]} - {0})
+    return "".join(
+        f'<pattern id="gs-texture-{number}" width="8" height="8" patternUnits="userSpaceOnUse">'
+        f'<path d="{TEXTURES[number - 1]}" fill="none" stroke="{PAPER}" stroke-width="2.4"/></pattern>'
+        for number in used
+    )
+
+
+def _ring(ring: Mapping[str, Any], picture: Picture, middle: tuple[float, float], outer: float) -> list[str]:
+    tints = {node["id"]: node["color"] for node in picture["nodes"]}
+    inner = outer - BAND_PX
+    paths: dict[int, list[str]] = {}
+    for start, width, owner in merge_arcs(ring.get("arcs", ())):
+        # Leave a gap of under a pixel between neighbours, or less if the segment itself is very narrow.
+        gap = min(0.8 / (2 * math.pi * outer), width * 0.25)
+        paths.setdefault(owner, []).append(arc_path(middle, inner, outer, start + gap / 2, width - gap))
+    owners = ring.get("owners", ())
+    textures = {node["id"]: node.get("texture", 0) for node in picture["nodes"]}
+    woven: dict[int, list[str]] = {}
+    for owner, path in paths.items():
+        woven.setdefault(textures.get(owners[owner], 0), []).extend(path)
+    return [
+        f'<path d="{"".join(paths[owner])}" fill="{tints.get(owners[owner], GONE)}"><title>{escape(owners[owner])}'
+        f"</title></path>"
+        for owner in sorted(paths)
+    ] + [
+        f'<path d="{"".join(woven[texture])}" fill="url(#gs-texture-{texture})" pointer-events="none"/>'
+        for texture in sorted(woven.keys() - {0})
+    ]
+
+
+def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -> list[str]:
+    out = []
+    if picture["mode"] == "cluster" and len(picture["nodes"]) <= 8:
+        for (x1, y1, _), (x2, y2, _) in combinations(places.values(), 2):
+            out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{LINE}"/>')
+    for link in picture["links"]:
+        if link["look"] == "blocked" and picture.get("walls"):
+            continue  # the partition's boundary already shows this
+        (x1, y1, _), (x2, y2, r2) = places[link["a"]], places[link["b"]]
+        if link["look"] in ("blocked", "slow"):
+            out.append(
+                f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{DROP}" stroke-width="1.5" '
+                f'stroke-dasharray="2 4"><title>{escape(link["a"])} → {escape(link["b"])}: {escape(link["label"])}'
+                f"</title></path>"
+            )
+            if link["look"] == "blocked":
+                out.append(_cross(x1 + (x2 - x1) * 0.6, y1 + (y2 - y1) * 0.6))
+        else:
+            out.append(_edge(link, (x1, y1), (x2, y2), r2))
+    return out
+
+
+def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, aside: float) -> list[float]:
+    """Return the three control points of a quadratic curve between two discs, as the front end computes them.
+
+    ``aside`` is how far the curve bends or, for a self-loop, the index of the loop.
+    """
+    (x1, y1), (x2, y2) = start, end
+    if start == end:
+        near, far = 0.6 * radius, radius * (4.5 + 2.5 * aside)
+        return [x1 - near, y1 - 0.8 * radius, x1, y1 - far, x1 + near, y1 - 0.8 * radius]
+    kx, ky = (x1 + x2) / 2 + (y2 - y1) * aside, (y1 + y2) / 2 - (x2 - x1) * aside
+    first, last = math.hypot(kx - x1, ky - y1) or 1.0, math.hypot(x2 - kx, y2 - ky) or 1.0
+    return [
+        x1 + (kx - x1) * radius / first, y1 + (ky - y1) * radius / first, kx, ky,
+        x2 - (x2 - kx) * radius / last, y2 - (y2 - ky) * radius / last,
+    ]  # fmt: skip
+
+
+def _edge(link: Mapping[str, Any], start: tuple[float, float], end: tuple[float, float], radius: float) -> str:
+    x1, y1, kx, ky, x2, y2 = _curve(start, end, radius, link.get("aside", 0.0))
+    color = link["color"] or "#b4bec8"
+    dash = ' stroke-dasharray="5 4"' if link["dashed"] else ""
+    out = (
+        f'<path d="M{x1:.1f} {y1:.1f}Q{kx:.1f} {ky:.1f} {x2:.1f} {y2:.1f}" stroke="{color}" fill="none" '
+        f'stroke-width="{link["width"]:g}"{dash}/>'
+    )
+    length = math.hypot(x2 - kx, y2 - ky)
+    if link["directed"] and length > 3:
+        ux, uy = (x2 - kx) / length, (y2 - ky) / length
+        back = 8
+        out += (
+            f'<path d="M{x2:.1f} {y2:.1f}L{x2 - ux * back - uy * 4:.1f} {y2 - uy * back + ux * 4:.1f}'
+            f'L{x2 - ux * back + uy * 4:.1f} {y2 - uy * back - ux * 4:.1f}Z" fill="{color}"/>'
+        )
+    if link["label"]:
+        x, y = (x1 + 2 * kx + x2) / 4, (y1 + 2 * ky + y2) / 4  # the middle of the curve
+        out += text_at(x, y - 4, link["label"], size=11, color=MUTED, anchor="middle", halo=True)
+    return out
+
+
+def _nodes(picture: Picture, places: Mapping[str, tuple[float, float, float]], *, stable: bool) -> list[str]:
+    out = []
+    on_ring = picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
+    for node in picture["nodes"]:
+        x, y, radius = places[node["id"]]
+        look, color = node["look"], node["color"]
+        wide = _stroke_px(look, radius, woven=bool(node.get("texture")))
+        dash = {"suspect": "5 4", "paused": "5 4", "arriving": "1 3", "departing": "1 3"}.get(look)
+        out.append(
+            f'<g data-node={quoteattr(node["id"])} data-look="{look}">'
+            f"<title>{escape(node['label'])}{': ' + escape(node['state']) if node['state'] else ''}</title>"
+            f'<circle cx="{x:.1f}" cy="{y:.1f}" r="{radius:g}" fill="{PAPER}" '
+            f'stroke="{GONE if look == "gone" else color}" stroke-width="{wide}"'
+            f"{f' stroke-dasharray={quoteattr(dash)}' if dash else ''}/>"
+        )
+        if node.get("texture") and look != "gone":
+            out.append(
+                f'<circle cx="{x:.1f}" cy="{y:.1f}" r="{radius:g}" fill="none" '
+                f'stroke="url(#gs-texture-{node["texture"]})" stroke-width="{wide}"/>'
+            )
+        if node["master"] and not stable:
+            out.append(
+                f'<circle cx="{x:.1f}" cy="{y:.1f}" r="{radius + 5:g}" fill="none" stroke="{color}" '
+                f'stroke-dasharray="1.5 3"/>'
+            )
+        out += _label(node, x, y, radius, on_ring=on_ring)
+        out.append("</g>")
+    return out
+
+
+def _stroke_px(look: str, radius: float, *, woven: bool) -> float:
+    if look == "gone":
+        return 1.8
+    if woven and radius > 12:
+        return 5  # a wider stroke makes the texture visible
+    return 3.5 if radius > 12 else 2.5
+
+
+def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_ring: bool) -> list[str]:
+    ink = MUTED if node["look"] == "gone" else INK
+    if on_ring:
+        side = "middle" if abs(node["x"]) < 0.3 else "start" if node["x"] > 0 else "end"
+        x, y = x + node["x"] * (radius + 5), y + node["y"] * (radius + 10) + 4
+        return [text_at(x, y, node["label"], size=11, color=ink, anchor=side)]
+    if len(node["label"]) * 7 > 2 * radius - 4:
+        # The label is too long for the disc, so draw it above.
+        return [text_at(x, y - radius - 4, node["label"], size=11, color=ink, anchor="middle", halo=True)]
+    if radius < 24 or not node["state"] or len(node["state"]) * 6 > 2 * radius:
+        return [text_at(x, y + 4, node["label"], size=12, weight=600, color=ink, anchor="middle")]
+    return [
+        text_at(x, y + 1, node["label"], size=13, weight=600, color=ink, anchor="middle"),
+        text_at(x, y + 13, node["state"], size=11, color=_color_of(node["look"]), anchor="middle"),
+    ]
+
+
+def _color_of(look: str) -> str:
+    return TROUBLE if look in TROUBLES else MUTED
+
+
+def _side(picture: Picture, x: float) -> list[str]:
+    out = []
+    y = 62.0
+    for look, words in picture["chips"]:
+        out.append(f'<circle cx="{x + 4:g}" cy="{y - 4:g}" r="4" fill="{_color_of(look)}"/>')
+        out.append(text_at(x + 14, y, words, size=12))
+        y += 20
+    y += 8
+    for gauge in picture["gauges"]:
+        out.append(text_at(x, y + 14, gauge["label"], size=12, color=MUTED))
+        out.append(text_at(x + SIDE_PX - 40, y + 14, gauge["text"], size=12, weight=600, anchor="end"))
+        out.append(_spark(gauge["points"], x + 110, y, 90, 18, DROP if gauge["id"] == "missing" else MUTED))
+        y += 28
+    y += 16
+    if picture["ticker"]:
+        out.append(text_at(x, y, "Events", size=13, weight=600))
+    for line in picture["ticker"][:EVENTS_SHOWN]:
+        y += 18
+        text = line["text"] if len(line["text"]) <= 42 else line["text"][:41] + "…"
+        out.append(text_at(x, y, f"{line['time']}  {text}", size=11, color=MUTED))
+    return out
+
+
+def _spark(points: Sequence[float], x: float, y: float, width: float, height: float, color: str) -> str:
+    top = max(points, default=0.0) or 1.0
+    step = width / max(len(points) - 1, 1)
+    line = " ".join(f"{x + i * step:.1f},{y + height - height * p / top:.1f}" for i, p in enumerate(points))
+    return f'<polyline points="{line}" fill="none" stroke="{color}" stroke-width="1.5"/>' if len(points) > 1 else ""
+
+
+def _cross(x: float, y: float, arm: float = 5) -> str:
+    return (
+        f'<path d="M{x - arm:.1f} {y - arm:.1f}L{x + arm:.1f} {y + arm:.1f}M{x - arm:.1f} {y + arm:.1f}'
+        f'L{x + arm:.1f} {y - arm:.1f}" stroke="{DROP}" stroke-width="2" fill="none"/>'
+    )
+
+
+def text_at(
+    x: float,
+    y: float,
+    text: str,
+    *,
+    size: int = 12,
+    weight: int = 400,
+    color: str = INK,
+    anchor: str = "start",
+    halo: bool = False,
+) -> str:
+    attributes = f'x="{x:.1f}" y="{y:.1f}" font-size="{size}" font-weight="{weight}" text-anchor="{anchor}"'
+    # Draw the halo as a separate text element, because not every renderer supports paint-order.
+    below = (
+        f'<text {attributes} fill="{PAPER}" stroke="{PAPER}" stroke-width="3" aria-hidden="true">{escape(text)}</text>'
+    )
+    return f'{below if halo else ""}<text {attributes} fill="{color}">{escape(text)}</text>'
+
+
+def picture_alt_text(picture: Picture) -> str:
+    """Return the alternative text of a picture: its title, and the nodes with their states."""
+    nodes = ", ".join(f"{n['label']} {n['state']}".strip() for n in picture["nodes"][:50])
+    return f"{picture['title']}: {nodes}"

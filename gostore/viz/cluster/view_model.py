@@ -1,0 +1,463 @@
+"""Builds the view model that the widget, the SVG renderer and the matplotlib figure all draw.
+
+A *picture* is a dictionary of JSON values that is ready to draw: names, labels, colours, and coordinates in -1..1. The
+front end formats nothing and knows nothing about clusters. The *ring* is separate, because it is large and changes only
+with the epoch: ``{"owners": [id...], "arcs": [[start, width, first, second...]...]}``, with positions as fractions of a
+turn and owners as indices. Ring tokens are not passed on, as JavaScript's numbers cannot hold 64-bit integers.
+"""
+
+from __future__ import annotations
+
+import math
+import numbers
+import re
+from collections import Counter
+from collections.abc import Hashable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.viz.cluster.explanations import build_explanations
+from gostore.viz.cluster.graph import circle, turn_of, width_of
+from gostore.viz.cluster.headline import news_of, story_of
+from gostore.viz.cluster.partitions import is_cut
+from gostore.viz.cluster.raft_panel import (
+    consensus_panel,
+    count_leaderless,
+    format_group_names,
+    single_voter_groups,
+    terms_led,
+)
+from gostore.viz.cluster.recent_events import RecentEvents, format_clock
+from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
+from gostore.viz.palette import OKABE_ITO, colors
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+    from gostore.viz.cluster.graph import ClusterGraph
+
+LAYOUTS: Final = ("auto", "ring", "spring")
+NODE_EDGES_MAX: Final = 4000
+"""Maximum number of edges drawn for a user's graph. A drawing with more would be unreadable."""
+ASIDE: Final = 0.18
+"""The spacing between two parallel edges, as a fraction of their length."""
+
+_COLOR = re.compile(r"#[0-9a-fA-F]{3,8}|[a-zA-Z]{1,32}")
+_DRAWN = ("color", "pos", "look", "label", "x", "y", "counters", "share")
+Picture = dict[str, Any]
+
+
+def ring_of(graph: nx.DiGraph | ClusterGraph) -> dict[str, Any]:
+    """Return the drawing data for the token ring of a cluster's graph. For any other graph it has no arcs."""
+    owners = [str(node) for node in graph]
+    index = {name: i for i, name in enumerate(owners)}
+    arcs: list[list[float]] = []
+    for start, end, names in graph.graph.get("arcs", ()):
+        known = [index[name] for name in names if name in index]
+        if known:
+            arcs.append([round(turn_of(start), 7), round(width_of(start, end), 7), *known])
+    return {"owners": owners, "arcs": arcs}
+
+
+def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None = None) -> Picture:
+    """Build the view model of a cluster's graph (:func:`gostore.viz.cluster.graph.graph_of`), without traffic or
+    gauges.
+
+    ``past`` holds the recent events, for the headline and the "why?" explanations. All displayed states come from one
+    :class:`~gostore.viz.cluster.state.DisplayState`.
+    """
+    about = graph.graph
+    snapshot = {**about, "nodes": [{"name": str(name), **data} for name, data in graph.nodes(data=True)]}
+    snapshot["links"] = [{"from": a, "to": b, **data} for a, b, data in graph.edges(data=True)]
+    moment = moment_of(snapshot, past)
+    nodes = [_cluster_node(node, moment) for node in snapshot["nodes"]]
+    running = about.get("running", True)
+    return {
+        "mode": "cluster",
+        "kind": str(about.get("kind", "store")),
+        "title": f"GoStore · {plural(len(nodes), 'node')}",
+        "name": str(about.get("name", "")),
+        "facts": _headline(about),
+        "uptime": format_clock(about.get("time_s", 0.0)),
+        "time_s": about.get("time_s", 0.0),
+        "story": story_of(moment),
+        "news": news_of(moment),
+        "answers": build_explanations(moment),
+        "walls": walls_of(moment, nodes),
+        "can": ["kill", "restart", "cut", "heal"] if running else [],
+        "status": "live" if running else "stopped",
+        "chips": _chips(moment) if running else [],
+        "nodes": nodes,
+        "links": [_link(a, b, data) for a, b, data in graph.edges(data=True) if data.get("blocked") or _slow(data)],
+        "summary": _summary(moment),
+        "consensus": consensus_panel({**about, "groups": moment.groups}, [node["id"] for node in nodes]),
+        "gauges": [],
+        "ticker": [],
+        "mark": None,
+        "note": "",
+    }
+
+
+def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> Picture:
+    """Build the view model of any networkx graph.
+
+    These node attributes are drawn: ``label``, ``color`` (a CSS colour, or a number, where equal numbers get the same
+    colour), ``state`` (text under the label), ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`) and ``pos``
+    (x, y). All others are listed when the node is selected. The edge attributes are ``color``, ``width`` (pixels),
+    ``label`` and ``dashed``.
+
+    The layout ``ring`` puts the nodes on a circle in their order, and ``spring`` is networkx's force layout with a
+    fixed seed. ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
+    ``spring``. Raises ``ValueError`` for any other layout.
+    """
+    names = list(graph)
+    ids = node_ids(names)
+    positions, force_layout = _positions(graph, names, layout)
+    tints = _tints([_color_of(graph.nodes[name]) for name in names])
+    nodes = [
+        _plain_node(ids[name], graph.nodes[name], position, tint)
+        for name, position, tint in zip(names, positions, tints, strict=True)
+    ]
+    edges = list(graph.edges(data=True))
+    tint_of = dict(zip(names, tints, strict=True))
+    return {
+        "mode": "graph",
+        "title": title or str(graph.graph.get("name", "")) or "Graph",
+        "name": "",
+        "facts": [plural(len(nodes), "node"), plural(len(edges), "edge")],
+        "uptime": "",
+        "status": "live",
+        "chips": [],
+        "nodes": nodes,
+        "stretch": force_layout,
+        "links": [
+            _edge(ids[a], ids[b], data, directed=graph.is_directed(), tint=tint_of[a]) | {"aside": aside}
+            for (a, b, data), aside in zip(edges[:NODE_EDGES_MAX], _edge_bends(edges[:NODE_EDGES_MAX]), strict=True)
+        ],
+        "summary": [],
+        "consensus": None,
+        "gauges": [],
+        "ticker": [],
+        "mark": None,
+        "note": "" if len(edges) <= NODE_EDGES_MAX else f"the first {NODE_EDGES_MAX} of {len(edges)} edges",
+    }
+
+
+def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:
+    """Return the boundaries to draw around each side of a partition except the first (the majority, if any).
+
+    Each is [start, width] in clockwise turns, and ends between two neighbouring nodes on the circle. It may also
+    enclose nodes that are down.
+    """
+    side_of = {name: i for i, side in enumerate(moment.sides) for name in side.nodes}
+    count = len(nodes)
+    slots = sorted((round(_turn(node) * count) % count, side_of.get(node["id"])) for node in nodes)
+    row = [(slot, side) for slot, side in slots if side is not None]
+    walls = []
+    for i in range(1, len(moment.sides)):
+        starts = [index for index, (_, side) in enumerate(row) if side == i and row[index - 1][1] != i]
+        for index in starts:
+            length = next(n for n in range(len(row)) if row[(index + n) % len(row)][1] != i)
+            first, last = row[index][0], row[(index + length - 1) % len(row)][0]
+            walls.append([round((first - 0.5) / count % 1, 5), round(((last - first) % count + 1) / count, 5)])
+    return walls
+
+
+def _turn(node: Mapping[str, Any]) -> float:
+    return math.atan2(node["x"], -node["y"]) / (2 * math.pi) % 1.0
+
+
+def plural(count: int, word: str) -> str:
+    return f"{count:,} {word}" if count == 1 else f"{count:,} {word}s"
+
+
+def format_bytes(count: float) -> str:
+    """Format a number of bytes with decimal units, such as ``14 kB``."""
+    for unit in ("B", "kB", "MB", "GB"):
+        if count < 1000:
+            return f"{count:.0f} {unit}" if count >= 10 or unit == "B" else f"{count:.1f} {unit}"
+        count /= 1000
+    return f"{count:,.1f} TB"
+
+
+# -- clusters
+
+
+def _headline(about: Mapping[str, Any]) -> list[str]:
+    facts = []
+    if "epoch" in about:
+        facts.append(f"epoch {about['epoch']}")
+    if about.get("shards"):
+        facts.append(plural(about["shards"], "shard"))
+    if about.get("replicas"):
+        facts.append(f"R {about['replicas']}")
+    return facts
+
+
+def _chips(moment: DisplayState) -> list[list[str]]:
+    about = moment.snapshot
+    chips = [[look, f"{len(names)} {word}"] for word, look in LOOKS.items() if (names := moment.named(word))]
+    if leaderless := count_leaderless(moment.groups):
+        chips.append(["suspect", f"{plural(leaderless, 'group')} without a leader"])
+    if alone := single_voter_groups(about, len(moment.states)):
+        chips.append(["alone", f"one voter: {format_group_names(alone)}"])
+    if about.get("overload"):
+        chips.append(["busy", "machine overloaded"])
+    if moment.missing:
+        chips.append(["repair", f"{copies(moment.missing)} missing"])
+    elif (about.get("repair") or {}).get("active"):
+        chips.append(["repair", "checking copies"])
+    return chips
+
+
+def copies(count: int) -> str:
+    return "1 copy" if count == 1 else f"{count:,} copies"
+
+
+def _cluster_node(node: Mapping[str, Any], moment: DisplayState) -> dict[str, Any]:
+    name = node["name"]
+    word = moment.states[name]
+    return {
+        "id": name,
+        "label": name,
+        "state": word,
+        "look": LOOKS[word],
+        "color": node["color"],
+        "texture": node.get("texture", 0),
+        "x": round(node["pos"][0], 5),
+        "y": round(node["pos"][1], 5),
+        "master": moment.master == name,
+        "facts": _node_facts(node, moment),
+    }
+
+
+def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]]:
+    name, about, groups = data["name"], moment.snapshot, moment.groups
+    facts = [["state", moment.states[name] + (" · master" if moment.master == name else "")]]
+    if moment.doubts[name] and moment.states[name] == "suspected":
+        facts.append(["suspected by", ", ".join(moment.doubts[name])])
+    facts += [
+        ["side", f"{', '.join(side.nodes)}: {'decides' if side.decides else 'cannot decide'}"]
+        for side in moment.sides
+        if name in side.nodes
+    ]
+    facts += [[str(key), str(value)] for key, value in data.get("attributes", ())]
+    if data.get("delivered"):
+        facts.append(["delivered", ", ".join(str(value) for value in data["delivered"])])
+    if about.get("kind") == "protocol":
+        return facts + [[key.replace("_", " "), f"{value:,}"] for key, value in (data.get("counters") or {}).items()]
+    plain = ("incarnation", "epoch", "address", "rest", "pid")
+    words = {"rest": "REST", "pid": "process"}
+    facts += [[words.get(key, key), str(data[key])] for key in plain if data.get(key) is not None]
+    if groups:
+        facts.append(["leads", terms_led(groups, name) or "nothing"])
+    elif "shards" in data:
+        facts.append(["leads shards", ", ".join(str(shard) for shard in data["shards"]) or "none"])
+    if "shards_held" in data:
+        facts.append(["holds", plural(len(data["shards_held"]), "shard")])
+    facts.append(["owns", f"{data.get('share', 0.0) * 100:.0f} % of the ring"])
+    if "chunks" in data:
+        facts.append(["chunks", f"{data['chunks']:,} · {format_bytes(data.get('bytes', 0))}"])
+    for key, value in (data.get("counters") or {}).items():
+        facts.append([key.replace("_", " "), f"{value:,}" if isinstance(value, int) else str(value)])
+    if data.get("stale"):
+        facts.append(["figures", "the last known: it does not answer"])
+    return facts
+
+
+def _summary(moment: DisplayState) -> list[list[str]]:
+    about, nodes = moment.snapshot, moment.snapshot["nodes"]
+    facts = [["cluster", str(about["name"])]] if about.get("name") else []
+    if about.get("world"):
+        facts.append(["world", str(about["world"])])
+    if about.get("kind") == "protocol":
+        # Show the number of messages of each type first, as that interests students most.
+        rows = about.get("messages", ())  # a recorded run has none
+        return facts + [[row["type"], f"{row['sent']:,} sent · {format_bytes(row['bytes'])}"] for row in rows]
+    facts.append(["master", moment.master or "none"])
+    if about.get("placement"):
+        facts.append(["placement", str(about["placement"])])
+    shares = [data["share"] for data in nodes if data["share"] or data.get("state") == "online"]
+    if any(shares):
+        facts.append(["balance", f"a node owns {min(shares) * 100:.0f} to {max(shares) * 100:.0f} % of the ring"])
+    chunks = [data["chunks"] for data in nodes if "chunks" in data]
+    if chunks:
+        total = sum(data.get("bytes", 0) for data in nodes)
+        facts.append(["chunks", f"{sum(chunks):,} copies · {format_bytes(total)}"])
+    if repair := about.get("repair"):
+        facts.append(["repair", f"{copies(moment.missing)} missing · {repair.get('copied', 0):,} made"])
+    return facts
+
+
+def _slow(data: Mapping[str, Any]) -> bool:
+    return bool(data.get("drop") or data.get("delay_s"))
+
+
+def _link(a: Hashable, b: Hashable, data: Mapping[str, Any]) -> dict[str, Any]:
+    look, words = "slow", []
+    if is_cut(data):
+        look, words = "blocked", ["blocked"]
+    else:
+        if data.get("drop"):
+            words.append(f"loses {data['drop'] * 100:.0f} %")
+        if data.get("delay_s"):
+            words.append(f"delays {data['delay_s'] * 1000:.0f} ms")
+    return {"a": str(a), "b": str(b), "look": look, "label": ", ".join(words), "directed": True}
+
+
+# -- any graph
+
+
+def node_ids(names: Sequence[Hashable]) -> dict[Hashable, str]:
+    """Return a unique string id for each node: its ``str``, or its ``repr`` where those collide (1 and "1")."""
+    texts = Counter(map(str, names))
+    return {name: str(name) if texts[str(name)] == 1 else repr(name) for name in names}
+
+
+def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
+    """Return the nodes' positions, and whether a force layout computed them."""
+    if layout not in LAYOUTS:
+        raise ValueError(f"layout = {layout!r}: allowed are {', '.join(LAYOUTS)}")
+    positions = [position for name in names if (position := _given_position(graph.nodes[name])) is not None]
+    if layout == "auto" and names and len(positions) == len(names):
+        # Flip the y axis, which points down on screen. A cluster's graph already uses screen coordinates.
+        up = 1.0 if "sides" in graph.graph else -1.0
+        return _fit([(x, up * y) for x, y in positions]), False
+    if layout == "ring" or (layout == "auto" and len(names) <= 8) or len(names) < 2:
+        return circle(len(names)), False
+    import networkx as nx
+
+    spring = nx.spring_layout(graph, seed=1, k=1.6 / math.sqrt(len(names)))
+    xs, ys = ([float(spring[name][axis]) for name in names] for axis in (0, 1))
+    return list(zip(_spread(xs), _spread(ys), strict=True)), True
+
+
+def _given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:
+    """Read a node's position from ``pos`` (pair or string), GraphML's ``x`` and ``y``, or GEXF; None if it has none."""
+    position: Any = data.get("pos")
+    viz = data.get("viz")
+    if position is None and isinstance(viz, Mapping):
+        position = viz.get("position")
+    if isinstance(position, Mapping):
+        position = position.get("x"), position.get("y")
+    if isinstance(position, str):  # Graphviz's format
+        position = re.findall(r"-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?", position)
+    if position is None:
+        position = data.get("x"), data.get("y")
+    try:
+        return float(position[0]), float(position[1])
+    except (TypeError, ValueError, IndexError, KeyError):
+        return None
+
+
+def _edge_bends(edges: Sequence[tuple[Any, Any, Any]]) -> list[float]:
+    """Return how far to bend each edge so that parallel edges do not overlap. For a self-loop, return its index."""
+    groups: dict[frozenset[Any], list[int]] = {}
+    for index, (a, b, _) in enumerate(edges):
+        groups.setdefault(frozenset((a, b)), []).append(index)
+    asides = [0.0] * len(edges)
+    for ends, indexes in groups.items():
+        first = edges[indexes[0]][0]
+        for number, index in enumerate(indexes):
+            bend = ASIDE * (number - (len(indexes) - 1) / 2)
+            asides[index] = number if len(ends) == 1 else bend if edges[index][0] == first else -bend
+    return asides
+
+
+def _spread(values: Sequence[float]) -> list[float]:
+    """Shift and scale the values so that they span -1..1."""
+    low, high = min(values), max(values)
+    return [(2 * value - low - high) / ((high - low) or 1.0) for value in values]
+
+
+def _fit(places: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
+    """Shift and scale points into -1..1, keeping the aspect ratio. Points that already fit well are unchanged."""
+    if all(abs(x) <= 1 and abs(y) <= 1 for x, y in places) and any(max(abs(x), abs(y)) > 0.6 for x, y in places):
+        return list(places)
+    xs, ys = [x for x, _ in places], [y for _, y in places]
+    half = max(max(xs) - min(xs), max(ys) - min(ys)) / 2 or 1.0
+    middle_x, middle_y = (max(xs) + min(xs)) / 2, (max(ys) + min(ys)) / 2
+    return [((x - middle_x) / half, (y - middle_y) / half) for x, y in places]
+
+
+def _color_of(data: Mapping[str, Any]) -> Any:
+    """Return a node's ``color`` attribute, or else its colour from a GEXF file."""
+    viz = data.get("viz")
+    return viz.get("color") if "color" not in data and isinstance(viz, Mapping) else data.get("color")
+
+
+_LETTERS: Final = {
+    "b": "blue", "g": "green", "r": "red", "c": "cyan", "m": "magenta", "y": "yellow", "k": "black", "w": "white",
+}  # fmt: skip
+"""Maps matplotlib's one-letter colour names, which networkx accepts, to CSS names."""
+_TAB10: Final = ("#1f77b4", "#ff7f0e", "#2ca02c", "#d62728", "#9467bd", "#8c564b", "#e377c2", "#7f7f7f", "#bcbd22",
+                 "#17becf")  # fmt: skip
+_TAB_NAMES: Final = ("blue", "orange", "green", "red", "purple", "brown", "pink", "gray", "olive", "cyan")
+
+
+def _css(value: Any) -> str:
+    """Convert a networkx colour (a name, or RGB values from 0 to 1) or a GEXF colour to CSS; "" if it is neither."""
+    if isinstance(value, str):
+        if value.startswith("tab:") and value[4:] in _TAB_NAMES:
+            return _TAB10[_TAB_NAMES.index(value[4:])]
+        if re.fullmatch(r"C\d+", value):
+            return _TAB10[int(value[1:]) % len(_TAB10)]
+        return _LETTERS.get(value, value) if _COLOR.fullmatch(value) else ""
+    if isinstance(value, Mapping):
+        return "#" + "".join(f"{int(value[name]):02x}" for name in "rgb") if {*"rgb"} <= value.keys() else ""
+    try:
+        parts = [float(part) for part in value]
+    except (TypeError, ValueError):
+        return ""
+    if len(parts) not in (3, 4) or not all(0 <= part <= 1 for part in parts):
+        return ""
+    return "#" + "".join(f"{round(part * 255):02x}" for part in parts)
+
+
+def _tints(given: Sequence[Any]) -> list[str]:
+    """Return a CSS colour for each value: colours as given, numbers mapped to the palette, and blue otherwise."""
+    values = sorted({float(value) for value in given if _is_number(value)})
+    by_number = dict(zip(values, colors(len(values)), strict=True))
+    return [by_number[float(value)] if _is_number(value) else _css(value) or OKABE_ITO[0] for value in given]
+
+
+def _is_number(value: Any) -> bool:
+    """Return whether a value is a real number, including NumPy and pandas types, but not NaN or a bool."""
+    return type(value) is not bool and isinstance(value, numbers.Real) and not math.isnan(value)
+
+
+def _plain_node(node_id: str, data: Mapping[str, Any], position: tuple[float, float], tint: str) -> dict[str, Any]:
+    facts = [[str(key), _short(value)] for key, value in data.items() if key not in _DRAWN]
+    return {
+        "id": node_id,
+        "label": str(data.get("label", node_id)),
+        "state": str(data.get("state", "")),
+        "look": data["look"] if data.get("look") in LOOKS.values() else "ok",
+        "color": tint,
+        "x": round(position[0], 5),
+        "y": round(position[1], 5),
+        "master": False,
+        "facts": facts,
+    }
+
+
+def _edge(a: str, b: str, data: Mapping[str, Any], *, directed: bool, tint: str) -> dict[str, Any]:
+    color, width = data.get("color"), data.get("width")
+    if width is None and "share" in data:
+        # In a cluster's graph an edge means replication: use the first owner's colour, and a width that grows with the
+        # share of the ring.
+        color, width = color or tint, 0.5 + 16 * data["share"]
+    return {
+        "a": a,
+        "b": b,
+        "look": "edge",
+        "color": _css(color),
+        "width": round(min(max(float(width), 0.5), 12.0), 2) if width is not None and _is_number(width) else 1.5,
+        "dashed": bool(data.get("dashed")),
+        "label": str(data.get("label", "")),
+        "directed": directed,
+    }
+
+
+def _short(value: Any) -> str:
+    text = value if isinstance(value, str) else repr(value)
+    return text if len(text) <= 120 else text[:119] + "…"

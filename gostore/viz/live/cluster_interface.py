@@ -1,0 +1,48 @@
+"""The interface that the live view requires of a cluster: snapshots, a stream of events, and key lookups.
+
+Every testbed implements it, and so can a recorded journal or a small stub in a test.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Protocol
+
+from gostore.core.events import Event
+
+
+class EventSource(Protocol):
+    """The part of a journal's interface that the live view uses: recent events, and a subscription to new ones."""
+
+    def recent(self, count: int, *, kinds: Iterable[str]) -> Iterable[Event]:
+        """Return the last ``count`` events of these kinds, oldest first."""
+        ...
+
+    def subscribe(self, callback: Callable[[Event], None]) -> Callable[[], None]:
+        """Call ``callback`` for every new event, from any thread. Return a function that cancels this."""
+        ...
+
+
+class ViewSource(Protocol):
+    """A cluster as the live view needs it: a source of events, snapshots and key locations.
+
+    Its three methods may be called from any thread, and must return or raise within a few seconds.
+    """
+
+    @property
+    def journal(self) -> EventSource: ...
+
+    def snapshot_sync(self) -> dict[str, Any]:
+        """Return the cluster's current state, in the schema of :mod:`gostore.viz.cluster.graph`."""
+        ...
+
+    def locate_sync(self, key: str) -> Mapping[str, Any]:
+        """Return a key's position on the ring as ``{"token": 16 hex digits, "owners": [name...]}``."""
+        ...
+
+    def locate_file_sync(self, path: str) -> Mapping[str, Any]:
+        """Return the ``token`` and ``owners`` of a file's entry, and its ``chunks``.
+
+        Each chunk is ``{"chunk", "token", "owners", "held"}``.
+        """
+        ...

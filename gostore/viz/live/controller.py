@@ -1,0 +1,379 @@
+"""The controller of the live view, shared by the notebook widget and the standalone web page.
+
+Theory of operation. Events arrive in the cluster's client thread, which only counts them
+(:mod:`gostore.viz.live.sampling`). Two threads of the view (:mod:`gostore.viz.live.periodic`) do the rest. One sends
+the counts to the front end, at most ten times per second. The other takes snapshots, immediately after a state change,
+and sets ``picture`` and ``ring``. These two attributes hold the whole state, so a page that is opened late or reloaded
+can start from them. While no page is visible, nothing is sent. A bounded backlog of updates is kept and sent later, so
+that the user can rewind through it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.events import Event
+from gostore.viz.cluster.animation import frame_signature
+from gostore.viz.cluster.graph import ClusterGraph
+from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents
+from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
+from gostore.viz.live.cell_tracker import CellTracker
+from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
+from gostore.viz.live.lecture_demos import FAILS, DemoRunner
+from gostore.viz.live.periodic import pump_of_view
+from gostore.viz.live.sampling import Gauges, Sampler, apply_states, with_traffic
+from gostore.viz.live.ticker import LINES_MAX, SHOWN
+
+if TYPE_CHECKING:
+    from gostore.viz.live.cluster_interface import ViewSource
+
+UPDATE_S: Final = 0.1
+"""Seconds between two updates to the front end while the cluster is active."""
+QUIET_UPDATE_S: Final = 1.0
+"""Seconds between two updates to the front end while the only traffic is failure detection."""
+SNAPSHOT_S: Final = 1.0
+"""Seconds between two snapshots. A state change triggers one sooner, but never within ``SNAPSHOT_REST_S`` of the
+previous one.
+"""
+QUIET_SNAPSHOT_S: Final = 6.0
+"""Seconds between two snapshots while the cluster is idle."""
+SNAPSHOT_REST_S: Final = 0.2
+MARK_TEXT_MAX: Final = 1024
+"""Maximum length, in characters, of a key or path that the front end may ask to locate."""
+VIEWS_MAX: Final = 64
+"""Maximum number of displayed copies of a view whose visibility is tracked."""
+MISSED_MAX: Final = 600
+"""Maximum number of updates that are buffered while no page is visible. This covers a minute or more of a busy cluster.
+"""
+SIGHT_S: Final = 30.0
+"""A page that has not reported its visibility for this many seconds counts as gone, for example because the browser was
+closed or the laptop is asleep.
+"""
+ACTIONS: Final = ("kill", "restart", "cut", "heal")
+"""The fault actions that the front end may request. They require a source that has ``faults``."""
+
+
+class LiveViewController:
+    """Keeps the state of a live view up to date and handles messages from its front end.
+
+    Subclasses supply ``picture``, ``ring``, ``send`` and ``send_state``.
+    """
+
+    picture: Any
+    ring: Any
+    send: Callable[..., None]
+    """Sends a message to all pages that display the view."""
+    send_state: Callable[..., None]
+    """Sends the current ``picture`` and ``ring`` to all pages that display the view."""
+
+    def _prepare(self, source: ViewSource, update_s: float) -> None:
+        """Initialize the state and take the first snapshot. Errors from the snapshot propagate."""
+        self._source = source
+        # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
+        # first.
+        self._counting = threading.Lock()
+        self._drawing = threading.RLock()
+        self._sampler = Sampler()
+        self._gauges = Gauges()
+        self._mark: dict[str, Any] | None = None
+        self._locator: Callable[[], dict[str, Any]] | None = None
+        self._note = ""
+        self._ended = False
+        self._visibility: dict[str, tuple[bool, float]] = {}
+        """Maps the id of each displayed copy of the view to (whether it is visible, time of its last report)."""
+        self._cell_s = time.monotonic()
+        """The time at which a cell last started or finished. Pages cannot report their visibility while a cell runs."""
+        self._was_seen = True
+        self._missed: deque[dict[str, Any]] = deque(maxlen=MISSED_MAX)
+        self._recent_events: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._event_count = 0
+        """A counter that grows with each event relevant to the "why?" explanations; it tells when to rebuild ``_past``.
+        """
+        self._past, self._past_event_count = RecentEvents(), -1
+        self._quiet_s = 0.0
+        self._update_s = update_s
+        self._snapshot = self._take_snapshot()
+        self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
+        self._gauges.add(self._snapshot)
+        self._cells = CellTracker(self._on_cell)
+        self._director = DemoRunner(source, self._draw)
+
+    def _start(self) -> None:
+        """Subscribe to the journal and start the threads that send updates."""
+        # new events wait for this lock; the ticker merges an event that is both replayed and delivered
+        with self._counting:
+            self._unsubscribe: Callable[[], None] = self._source.journal.subscribe(self._on_event)
+            for event in self._source.journal.recent(LINES_MAX, kinds=SHOWN):
+                self._sampler.ticker.add(event)
+            self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS))
+            self._event_count += 1
+        self._draw()
+        self._kept = frame_signature(self.picture)
+        self._ticks = pump_of_view(self._tick, interval_s=self._update_s, name="gostore-view-ticks")
+        self._snapshots = pump_of_view(
+            self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
+        )
+        self._ticks.start()
+        self._snapshots.start()
+
+    def _keep(self) -> None:
+        """Hook that stores the current picture in the notebook's output. It does nothing for a web page."""
+
+    @property
+    def live(self) -> bool:
+        """Whether the view still updates. After the cluster stops or the view is closed, the last picture stays."""
+        return not self._ended
+
+    @property
+    def seen(self) -> bool:
+        """Whether any page has recently reported that the view is on screen, in a visible tab and not paused.
+
+        The view also counts as visible while a cell is running, because pages cannot report then, and for a while
+        before the first page has reported.
+        """
+        if self._cells.running:
+            return True
+        since_s = time.monotonic() - SIGHT_S
+        if self._cell_s > since_s and not self._visibility:
+            return True
+        return any(seen and max(reported_s, self._cell_s) > since_s for seen, reported_s in self._visibility.values())
+
+    def show_key(self, key: str) -> None:
+        """Mark a key's token on the ring and highlight its replicas. Errors from the cluster propagate."""
+        self._track_location(lambda: key_mark(key, self._source.locate_sync(key)))
+
+    def show_file(self, path: str) -> None:
+        """Mark a file's entry and chunks on the ring and highlight the replicas. Errors from the cluster propagate."""
+        self._track_location(lambda: file_mark(path, self._source.locate_file_sync(path)))
+
+    def show_nothing(self) -> None:
+        """Remove the marker that :meth:`show_key` or :meth:`show_file` set."""
+        self._locator = None
+        self._set_mark(None)
+
+    def close(self) -> None:
+        """Cancel the event subscription and stop the view's threads. Calling it again has no effect."""
+        if hasattr(self, "_ticks"):
+            self._director.close()
+            self._end()
+            self._ticks.stop()
+            self._snapshots.stop()
+
+    # -- in the client thread
+
+    def _on_event(self, event: Event) -> None:
+        with self._counting:
+            self._sampler.add(event)
+            if event.kind in KINDS:
+                self._recent_events.append(event)
+                self._event_count += 1
+
+    # -- in the view's threads
+
+    def _tick(self) -> None:
+        with self._counting:
+            self._quiet_s += self._update_s
+            if self._sampler.quiet and self._quiet_s < QUIET_UPDATE_S:
+                return
+            if not self._sampler.quiet:
+                self._snapshots.interval_s = SNAPSHOT_S
+            self._quiet_s = 0.0
+            quiet, time_s = self._sampler.quiet, self._sampler.time_s
+            pulses, lines, states = self._sampler.take()
+        if states:
+            with self._drawing:
+                snapshot = apply_states(self._snapshot, states)
+                if snapshot is not self._snapshot:
+                    # The rewind bar positions each picture by its time, so advance it to that of the latest event.
+                    self._snapshot = {**snapshot, "time_s": max(snapshot.get("time_s", 0.0), time_s)}
+                    self._draw()
+            self._snapshots.nudge()
+        message = {"type": "tick", "pulses": pulses, "lines": lines, "time_s": time_s}
+        if self.seen:
+            # Send even if nothing happened, so that the front end can distinguish an idle cluster from a dead kernel.
+            self.send(message)
+        else:
+            self._was_seen = False
+            if not quiet:
+                self._missed.append(message)
+
+    def _take_snapshot(self) -> dict[str, Any]:
+        """Take a snapshot and add each node's process state (stopped, killed, ...), which only the testbed knows."""
+        snapshot = self._source.snapshot_sync()
+        life_of = getattr(self._source, "life_of", None)
+        if life_of is None:
+            return snapshot
+        nodes = []
+        for node in snapshot["nodes"]:
+            life = str(life_of(node["name"]))
+            if life == "stopped" and node["state"] == "offline":
+                # A node that was shut down cleanly has the state "left". This one is only missing, for example because
+                # a laptop was closed. All that is known is whether it responds.
+                life = "running" if node["alive"] else ""
+            nodes.append({**node, "life": life})
+        return {**snapshot, "nodes": nodes}
+
+    def _refresh(self) -> None:
+        self._snapshots.interval_s = QUIET_SNAPSHOT_S  # until something happens
+        try:
+            snapshot, note = self._take_snapshot(), ""
+        except Exception as error:  # show any error in the view, and retry at the next refresh
+            with self._drawing:
+                snapshot, note = self._snapshot, f"no answer: {str(error) or type(error).__name__}"
+        locate = self._locator
+        if locate is not None and _data_placement(snapshot) != _data_placement(self._snapshot):
+            with contextlib.suppress(*FAILS):
+                mark = locate()
+                with self._drawing:
+                    self._mark = mark if self._locator is locate else self._mark
+        with self._drawing:
+            self._gauges.add(snapshot)
+            self._snapshot, self._note = snapshot, note
+            self._draw()
+            if (summary := frame_signature(self.picture)) != self._kept:
+                self._kept = summary
+                self._keep()
+        if not snapshot.get("running", True):
+            self._end()
+            self._ticks.stop()
+            self._snapshots.stop()
+
+    def _end(self) -> None:
+        if not self._ended:
+            self._tick()  # send the events since the last tick
+        with self._drawing:
+            if self._ended:
+                return
+            self._ended = True
+            self._keep()
+        self._cells.close()
+        self._unsubscribe()
+
+    def _drawn(self) -> tuple[Picture, dict[str, Any]]:
+        graph = ClusterGraph({**self._snapshot, "below": self._gauges.below})
+        if self._past_event_count != self._event_count:
+            with self._counting:
+                events, self._past_event_count = list(self._recent_events), self._event_count
+            self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
+        picture = cluster_picture(graph, self._past)
+        with self._counting:
+            picture = with_traffic(picture, self._gauges, self._sampler.ticker)
+        picture["mark"], picture["note"] = shown_mark(self._mark, picture), self._note
+        if not hasattr(self._source, "faults"):
+            picture["can"] = []
+        picture["join"] = (
+            str(getattr(self._source, "short_code", "") or getattr(self._source, "code", ""))
+            if self._snapshot.get("world") == "classroom"
+            else ""
+        )
+        picture["scenes"] = DemoRunner.titles(self._source) if picture["can"] else []
+        picture["scene"] = self._director.shown
+        return picture, ring_of(graph)
+
+    def _draw(self) -> None:
+        """Rebuild ``picture`` and ``ring``. A lock ensures that an older picture never replaces a newer one."""
+        with self._drawing:
+            picture, ring = self._drawn()
+            if ring != self.ring:
+                self.ring = ring
+            if not self.seen and picture["nodes"] != self.picture["nodes"]:
+                self._missed.append({"type": "picture", "time_s": picture["time_s"], "picture": picture, "ring": ring})
+            self.picture = picture
+
+    # -- from the front end, in the kernel's thread
+
+    def _set_visibility(self, view: str, seen: bool) -> None:
+        self._visibility.pop(view, None)
+        if len(self._visibility) < VIEWS_MAX:
+            self._visibility[view] = seen, time.monotonic()
+        self._on_visibility_change()
+
+    def _on_cell(self) -> None:
+        self._cell_s = time.monotonic()
+        self._on_visibility_change()
+
+    def _on_visibility_change(self) -> None:
+        before, self._was_seen = self._was_seen, self.seen
+        if self._was_seen and not before:
+            missed = list(self._missed)
+            self._missed.clear()
+            if missed:
+                self.send({"type": "missed", "frames": missed})
+            self.send_state(["ring", "picture"])
+            self._snapshots.nudge()
+
+    def receive(self, content: Any) -> None:
+        """Handle a message from the front end: a visibility report, a lookup, a demo command or a fault action."""
+        match content:
+            case {"type": "sight"}:
+                self._set_visibility(str(content.get("view"))[:64], content.get("seen") is True)
+            case {"type": "locate"}:
+                self._locate(str(content.get("text", "")).strip()[:MARK_TEXT_MAX])
+            case {"type": "scene"}:
+                self._play(content)
+            case {"type": "act"}:
+                self._act(str(content.get("what")), str(content.get("node")))
+
+    def _act(self, what: str, node: str) -> None:
+        """Apply the fault action that the user clicked. A real cluster needs a thread, as a restart takes seconds."""
+        faults = getattr(self._source, "faults", None)
+        if faults is None or what not in ACTIONS:
+            return
+        fault = {"cut": "isolate"}.get(what, what)
+
+        def act() -> None:
+            try:
+                getattr(faults, f"{fault}_sync")(*([] if what == "heal" else [node]))
+                self.send({"type": "done", "what": what, "node": node, "error": ""})
+            except FAILS as error:
+                self.send({"type": "done", "what": what, "node": node, "error": str(error)})
+            self._snapshots.nudge()
+
+        if self._snapshot.get("world") == "simulated":
+            act()
+        else:
+            threading.Thread(target=act, name=f"gostore-view-{what}", daemon=True).start()
+
+    def _play(self, content: Mapping[str, Any]) -> None:
+        match content.get("do"):
+            case "start":
+                self._director.start(str(content.get("title")))
+            case "choose":
+                self._director.choose(content.get("choice"))
+            case "next":
+                self._director.go_on()
+            case "close":
+                self._director.close()
+
+    def _locate(self, text: str) -> None:
+        try:
+            if not text:
+                self.show_nothing()
+            elif text.startswith("/"):
+                self.show_file(text)
+            else:
+                self.show_key(text)
+        except FAILS as error:
+            self._locator = None
+            self._set_mark({"name": text, "error": str(error)})
+
+    def _track_location(self, ask: Callable[[], dict[str, Any]]) -> None:
+        mark = ask()
+        self._locator = ask
+        self._set_mark(mark)
+
+    def _set_mark(self, mark: dict[str, Any] | None) -> None:
+        with self._drawing:
+            self._mark = mark
+            self._draw()
+
+
+def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:
+    """Return the parts of a snapshot that change when data moves: the ring, repair, and each node's chunk count."""
+    nodes = [[node["name"], node.get("alive"), node.get("chunks")] for node in snapshot["nodes"]]
+    return [snapshot.get("arcs"), snapshot.get("repair"), nodes]

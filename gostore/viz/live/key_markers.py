@@ -1,0 +1,57 @@
+"""Pure functions that turn the result of locating a key or a file into a marker on the live view's ring."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from gostore.viz.cluster.graph import turn_of
+from gostore.viz.cluster.headline import names_of
+
+CHUNKS_MARKED_MAX: Final = 64
+NAME_SIZE_MAX: Final = 40
+"""Maximum number of characters of a key or path that the marker's caption shows."""
+
+Mark = dict[str, Any]
+
+
+def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
+    """Return the ring marker ``{"name", "owners", "ticks": [{"turn", "owners", "main"}]}`` for a located key."""
+    owners = list(found["owners"])
+    return {"name": key, "owners": owners, "ticks": [_tick(found["token"], owners, main=True)]}
+
+
+def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
+    """Return the ring marker for a located file: the nodes that hold its content, and a tick for each chunk.
+
+    An empty file is marked at the position of its header.
+    """
+    chunks = list(found.get("chunks", ()))
+    if not chunks:
+        return key_mark(path, found)
+    holders: dict[str, None] = {}
+    ticks = []
+    for chunk in chunks[:CHUNKS_MARKED_MAX]:
+        held = list(chunk.get("held") or chunk["owners"])
+        holders.update(dict.fromkeys(held))
+        ticks.append(_tick(chunk["token"], held, main=len(chunks) == 1))
+    return {"name": path, "owners": list(holders), "ticks": ticks, "chunks": len(chunks)}
+
+
+def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
+    """Prepare a marker for the front end: add its caption as ``words``, and omit the owners that are down."""
+    if mark is None:
+        return None
+    name = mark["name"] if len(mark["name"]) <= NAME_SIZE_MAX else f"{mark['name'][: NAME_SIZE_MAX - 1]}…"
+    if "error" in mark:
+        return {"words": f"{name}: {mark['error']}", "owners": None, "ticks": []}
+    away = {node["id"] for node in picture["nodes"] if node["look"] == "gone"}
+    owners = [owner for owner in mark["owners"] if owner not in away]
+    ticks = [{**tick, "owners": [owner for owner in tick["owners"] if owner not in away]} for tick in mark["ticks"]]
+    parts = f", in {mark['chunks']:,} chunks" if mark.get("chunks", 1) > 1 else ""
+    words = f"{name} is on {names_of(owners, len(owners))}{parts}" if owners else f"No node that runs holds {name}"
+    return {"words": words, "owners": owners, "ticks": ticks}
+
+
+def _tick(token: str, owners: Sequence[str], *, main: bool) -> dict[str, Any]:
+    return {"turn": round(turn_of(token), 7), "owners": list(owners), "main": main}

@@ -1,0 +1,251 @@
+"""The live view's event ticker, which describes events in words and merges similar ones into one line.
+
+Every node publishes each membership change, but the ticker shows a single line ("n4 is offline ... seen by n1 n2").
+Frequent kinds of events (files written, transactions aborted) share one line with a count for a short time.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from gostore.core.events import KINDS, Event
+from gostore.core.stamps import stamp_wall_ms
+from gostore.viz.cluster.fault_labels import fault_words
+from gostore.viz.cluster.recent_events import format_clock
+from gostore.viz.cluster.view_model import format_bytes, plural
+from gostore.viz.spacetime.labels import describe_diagram_event
+
+LINES_MAX: Final = 60
+"""Maximum number of lines that the ticker keeps. The oldest are dropped."""
+MERGE_S: Final = 2.0
+"""Events of a frequent kind share a ticker line if they occur within this many seconds of the first one."""
+MERGE_MEMBER_S: Final = 30.0
+"""Reports of the same membership change share a ticker line if they occur within this many seconds, the longest that a
+change takes to reach all nodes.
+"""
+NODES_MAX: Final = 64
+"""Maximum number of node names that one ticker line records."""
+
+# Kinds that the ticker omits: they are too frequent to read, or a gauge, an animation or another event shows them
+# better.
+SILENT: Final = (
+    "send",
+    "recv",
+    "drop",
+    "wal_sync",
+    "commit",
+    "chunk_stored",
+    "chunk_copied",
+    "chunk_collected",
+    "view",
+)
+SHOWN: Final = tuple(kind for kind in KINDS if kind not in SILENT)
+
+
+@dataclass
+class Line:
+    """One line of the event ticker. Later events may be merged into it while it is shown; its ``id`` stays the same."""
+
+    id: int
+    key: tuple[Any, ...]
+    stamp_ms: int
+    event: Event
+    subjects: list[str] = field(default_factory=list)
+    """The nodes that the line's events are about."""
+    nodes: list[str] = field(default_factory=list)
+    """The nodes that published the line's events."""
+    count: int = 0
+
+
+class Ticker:
+    """Turns events into the lines of the event ticker, merging similar ones. It keeps the newest ``lines_max``."""
+
+    def __init__(self, lines_max: int = LINES_MAX) -> None:
+        self.started_ms: int | None = None
+        self._lines: deque[Line] = deque(maxlen=lines_max)
+        self._changed: dict[int, Line] = {}
+        self._next = 1
+
+    def add(self, event: Event) -> None:
+        # A partition produces one fault event, plus a link fault at every node. Only the former gets a line; the link
+        # faults are drawn.
+        if event.kind in SILENT or (event.kind == "fault" and event.data["fault"] == "link"):
+            return
+        at_ms = stamp_wall_ms(event.stamp)
+        if self.started_ms is None:
+            self.started_ms = at_ms
+        key, merge_s = _key(event)
+        for line in reversed(self._lines):
+            if abs(at_ms - line.stamp_ms) <= merge_s * 1000 and line.key == key:
+                break
+        else:
+            line = Line(self._next, key, at_ms, event)
+            self._next += 1
+            if len(self._lines) == self._lines.maxlen:
+                self._changed.pop(self._lines[0].id, None)
+            self._lines.append(line)
+        line.count += 1
+        # For a frequent kind, show the newest event. For a membership change, keep the first, whose node detected it.
+        if merge_s == MERGE_S:
+            line.event = event
+        for names, name in ((line.nodes, event.node), (line.subjects, str(event.data.get("member", event.node)))):
+            if name not in names and len(names) < NODES_MAX:
+                names.append(name)
+        self._changed[line.id] = line
+
+    @property
+    def changed(self) -> bool:
+        """Whether any line was added or changed since the last :meth:`take`."""
+        return bool(self._changed)
+
+    def take(self) -> list[dict[str, Any]]:
+        """Return the lines that were added or changed since the last call, oldest first."""
+        changed = [self._shown(line) for line in self._changed.values()]
+        self._changed.clear()
+        return changed
+
+    def lines(self) -> list[dict[str, Any]]:
+        """Return all lines, sorted by timestamp, because events from different nodes arrive out of order."""
+        return [self._shown(line) for line in sorted(self._lines, key=lambda line: (line.stamp_ms, line.id))]
+
+    def _shown(self, line: Line) -> dict[str, Any]:
+        since_ms = line.stamp_ms - (self.started_ms or line.stamp_ms)
+        return {
+            "id": line.id,
+            "ms": line.stamp_ms,
+            "t": round(since_ms / 1000, 3),
+            "time": format_clock(since_ms / 1000, digits=2),
+            "mark": mark_of(line.event),
+            "tag": line.event.category,
+            "text": describe(line),
+            "nodes": list(dict.fromkeys(line.subjects + line.nodes)),
+        }
+
+
+def describe(line: Line) -> str:
+    """Return the text of a ticker line."""
+    event, words = line.event, _WORDS.get(line.event.kind)
+    if words is None:
+        text = f"{event.node} {describe_diagram_event(event)}"
+    else:
+        text = words(event.data, event.node, _are(line.subjects), line.nodes)
+    return f"{text} and {line.count - 1:,} more" if event.kind in _FREQUENT and line.count > 1 else text
+
+
+def mark_of(event: Event) -> str:
+    """Return a short label for the time bar if the event is worth rewinding to, otherwise an empty string."""
+    data = event.data
+    match event.kind:
+        case "fault":
+            return f"{data['fault']} {(data['arguments'] or {}).get('node', '')}".strip()
+        case "suspect":
+            return f"{data['member']} suspected"
+        case "member" if str(data["state"]).lower() in ("offline", "left"):
+            return f"{data['member']} {_MEMBER.get(str(data['state']).lower(), data['state'])}"
+        case "master":
+            return f"{data['member']} is master"
+        case "raft_leader" if data["group"] == "masters":
+            return f"{data['leader']} elected"
+        case "repair_done":
+            return "repaired"
+        case "node_failed":
+            return f"{event.node} failed"
+    return ""
+
+
+_FREQUENT = (
+    "conflict", "fs_write", "fs_delete", "repair_started", "repair_done", "shard_primary", "shard_synced",
+    "raft_leader", "raft_snapshot", "raft_configuration", "transaction_recovered",
+)  # fmt: skip
+
+
+_NEWS: Final[dict[str, tuple[str, ...]]] = {
+    "member": ("state", "epoch"),
+    "node_ready": ("epoch",),
+    "suspect": ("member", "incarnation"),
+    "refute": ("member", "incarnation"),
+    "master": ("member",),
+    "policy_installed": ("slot", "name"),
+    "policy_failed": ("slot", "name", "error"),
+}
+"""For each kind of event that many nodes publish, the fields that identify reports of the same change."""
+
+
+def _key(event: Event) -> tuple[tuple[Any, ...], float]:
+    """Return the key under which an event is merged into a ticker line, and the merge window in seconds."""
+    if event.kind in _NEWS:
+        return (event.kind, *(event.data[name] for name in _NEWS[event.kind])), MERGE_MEMBER_S
+    if event.kind in _FREQUENT:
+        return (event.kind,), MERGE_S
+    return (event.kind, event.node, event.seq), 0.0
+
+
+def _are(names: list[str]) -> str:
+    """Return the names as the subject of a sentence, with the verb: ``n1 is`` or ``n1, n2 are``."""
+    return f"{_some(names)} {'is' if len(names) == 1 else 'are'}"
+
+
+def _seen(nodes: list[str]) -> str:
+    return f"seen by {_by(nodes)}"
+
+
+def _by(nodes: list[str]) -> str:
+    return _some(nodes) if len(nodes) <= 3 else f"{len(nodes)} nodes"
+
+
+def _some(names: list[str]) -> str:
+    shown = ", ".join(names[:5])
+    return shown if len(names) <= 5 else f"{shown} and {len(names) - 5} more"
+
+
+def _ms(seconds: float) -> str:
+    return f"{seconds * 1000:.1f}" if seconds < 0.01 else f"{seconds * 1000:.0f}"
+
+
+def _plain(value: Any) -> str:
+    if isinstance(value, list | tuple):
+        return "{" + ", ".join(_plain(item) for item in value) + "}"
+    return str(value)
+
+
+_MEMBER: Final = {"offline": "declared offline"}
+"""Ticker wording for membership states. "Offline" is only the members' verdict: a partitioned node still runs."""
+
+_Words = Callable[[Mapping[str, Any], str, str, list[str]], str]
+# kind -> function of (data, publisher, subject with "is" or "are", publishers) that returns the line's text. Other
+# kinds use their label from the space-time diagram.
+_WORDS: Final[dict[str, _Words]] = {
+    "lost_majority": lambda d, n, *_: f"{n} continues without {_plain(d['lost'])}: writes may be lost",
+    "node_ready": lambda d, _, are, __: f"{are} ready, epoch {d['epoch']}",
+    "node_stopping": lambda d, n, *_: f"{n} stops: {d['reason']}",
+    "member": lambda d, _, are, nodes: (
+        f"{are} {_MEMBER.get(str(d['state']).lower(), d['state'])}, epoch {d['epoch']}; {_seen(nodes)}"
+    ),
+    "suspect": lambda d, _, __, nodes: f"{d['member']} suspected by {_by(nodes)}",
+    "refute": lambda d, _, __, nodes: f"{d['member']} is alive, incarnation {d['incarnation']}; {_seen(nodes)}",
+    "master": lambda d, _, __, nodes: f"{d['member']} is the master, epoch {d['epoch']}; {_seen(nodes)}",
+    "wal_recovered": lambda d, n, *_: f"{n} read its log: {plural(d['records'], 'record')}, torn {d['torn_bytes']} B",
+    "disk_failed": lambda d, n, *_: f"{n}: disk failed at {d['what']}: {d['error']}",
+    "conflict": lambda d, n, *_: f"{n} aborted a transaction: conflict on {d['container']}/{d['key']}",
+    "shard_synced": lambda d, n, *_: f"{n} copied shard {d['shard']} from {d['source']}, {format_bytes(d['bytes'])}",
+    "raft_snapshot": lambda d, n, *_: f"{n} installed a snapshot of {d['group']}, {format_bytes(d['bytes'])}",
+    "raft_configuration": lambda d, *_: f"{d['group']} is held by {_plain(d['voters'])}",
+    "transaction_recovered": lambda d, n, *_: (
+        f"{n} resolves a transaction that its coordinator abandoned, shard {d['shard']}: {d['outcome']}"
+    ),
+    "fs_write": lambda d, *_: (
+        f"write {d['path']} v{d['version']}, {format_bytes(d['size'])} in {_ms(d['duration_s'])} ms"
+    ),
+    "fs_delete": lambda d, *_: f"delete {d['path']}, {d['entries']} entries",
+    "repair_started": lambda d, n, *_: f"{n} repairs {plural(d['missing'], 'chunk')}, epoch {d['epoch']}",
+    "repair_done": lambda d, n, *_: f"{n} copied {plural(d['copied'], 'chunk')}, {format_bytes(d['bytes'])}",
+    "fault": lambda d, *_: fault_words(d),
+    "policy_installed": lambda d, _, __, nodes: f"{d['slot']} is {d['name']} on {_by(nodes)}",
+    "policy_failed": lambda d, _, __, nodes: f"{d['slot']} {d['name']} failed on {_some(nodes)}: {d['error']}",
+    "request": lambda d, n, *_: f"a client asks {n}: {d['name']}({', '.join(map(str, d['args']))})",
+    "note": lambda d, n, *_: f"{n}: {d['text']}",
+    "task_failed": lambda d, n, *_: f"{n}: task {d['task']} failed: {d['error']}",
+}

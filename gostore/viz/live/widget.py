@@ -1,0 +1,157 @@
+"""The notebook widgets: the live view of a cluster (``cluster.view()``), and a view of any networkx graph.
+
+:mod:`gostore.viz.live.controller` keeps the picture up to date; this module connects it to a notebook. ipykernel's
+iopub socket may be used from any thread, so the view keeps updating while a cell blocks the kernel's main thread. The
+traits hold the whole state, so a page that is opened late or reloaded can start from them.
+
+A cell's output holds a static image, which the front end replaces with the live view (:mod:`gostore.viz.static_image`).
+The image is rewritten when a node's state changes and when the cluster stops, so a saved notebook shows the last state.
+"""
+
+from __future__ import annotations
+
+import copy
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import traitlets
+
+from gostore.viz.assets import script, style
+from gostore.viz.cluster.animation import AnimationFrames
+from gostore.viz.cluster.graph import graph_of
+from gostore.viz.cluster.svg import picture_alt_text, svg_of
+from gostore.viz.cluster.view_model import graph_picture, node_ids, plural, ring_of
+from gostore.viz.live.controller import UPDATE_S, LiveViewController
+from gostore.viz.saving import save
+from gostore.viz.static_image import live_image
+from gostore.viz.widget_base import FallbackWidget
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+    from gostore.viz.live.cluster_interface import ViewSource
+
+
+__all__ = ["ClusterView", "GraphView", "PictureView"]
+
+
+class PictureView(FallbackWidget):
+    """Base class of the cluster and graph widgets: the front end, its data, and a static fallback image."""
+
+    _esm = script()
+    _css = style()
+    picture = traitlets.Dict().tag(sync=True)
+    ring = traitlets.Dict().tag(sync=True)
+
+    def svg(self) -> str:
+        """Return the current picture as an SVG document."""
+        return svg_of(self.picture, self.ring)
+
+    def save(self, path: str | Path) -> Path:
+        """Write the current picture to a ``.pdf``, ``.svg`` or ``.png`` file.
+
+        Raises ``ValueError`` for another file type, and ``OSError``.
+        """
+        return save(self.svg(), path)
+
+    def still(self) -> str:
+        return live_image(self.place, self._moving(), picture_alt_text(self.picture))
+
+    def _moving(self) -> str:
+        """Return the SVG that a notebook shows without a kernel. Subclasses may animate it."""
+        return self.svg()
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
+        bundle = super()._repr_mimebundle_(**kwargs)
+        if bundle is None:
+            return None
+        data, metadata = bundle
+        return {**data, "image/svg+xml": svg_of(self.picture, self.ring, stable=True)}, metadata
+
+
+class ClusterView(PictureView, LiveViewController):
+    """The notebook widget that shows a cluster live: ``cluster.view()``.
+
+    ``source`` is a cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. The
+    view stops updating when the cluster stops or :meth:`close` is called. Errors from ``source.snapshot()`` propagate.
+    """
+
+    def __init__(self, source: ViewSource, *, update_s: float = UPDATE_S) -> None:
+        self._prepare(source, update_s)
+        picture, ring = self._drawn()
+        self._moments = AnimationFrames()
+        self._moments.add(picture, ring)
+        super().__init__(picture=picture, ring=ring)
+        self.on_msg(lambda _, content, __: self.receive(content))
+        self._start()
+
+    def __repr__(self) -> str:
+        return f"<ClusterView of {plural(len(self._snapshot['nodes']), 'node')}>"
+
+    def graph(self) -> nx.DiGraph:
+        """Return the networkx graph that the current picture shows."""
+        with self._drawing:
+            return graph_of(copy.deepcopy(self._snapshot))
+
+    def send_state(self, key: Any = None) -> None:
+        """Send changes to the open pages. If no page is visible, they are sent when one becomes visible again."""
+        if key is None or self.seen:
+            super().send_state(key)
+
+    def _keep(self) -> None:
+        self._moments.add(self.picture, self.ring)
+        super()._keep()
+
+    def _moving(self) -> str:
+        return svg_of(self.picture, self.ring, before=self._moments.before())
+
+    def close(self) -> None:
+        """Stop updating the live view. The last picture stays on the page."""
+        LiveViewController.close(self)
+        super().close()
+
+
+class GraphView(PictureView):
+    """A view of any networkx graph, drawn like a cluster. Assign :attr:`graph` to draw another or a changed graph.
+
+    ``layout``: ``auto``, ``ring`` or ``spring``. For the attributes that are drawn, see
+    :func:`gostore.viz.cluster.view_model.graph_picture`. Raises ``ValueError`` for an unknown layout.
+    """
+
+    def __init__(self, graph: nx.Graph, *, layout: str = "auto", title: str = "") -> None:
+        self._layout, self._title = layout, title
+        self._graph = graph
+        super().__init__(picture=graph_picture(graph, layout=layout, title=title), ring=_graph_ring(graph))
+
+    def __repr__(self) -> str:
+        return f"<GraphView of {plural(len(self._graph), 'node')}>"
+
+    @property
+    def graph(self) -> nx.Graph:
+        return self._graph
+
+    @graph.setter
+    def graph(self, graph: nx.Graph) -> None:
+        """Replace the displayed graph and redraw the view."""
+        picture = graph_picture(graph, layout=self._layout, title=self._title)
+        self._graph = graph
+        self.ring = _graph_ring(graph)
+        self.picture = picture
+        self._keep()
+
+    def pulse(self, start: Any, end: Any, kind: str = "call") -> None:
+        """Animate a message along an edge: ``call`` (dot), ``copy`` (square), ``gossip`` (diamond) or ``drop`` (cross).
+
+        Raises ``ValueError`` for another kind or an unknown node.
+        """
+        if kind not in ("call", "copy", "gossip", "drop"):
+            raise ValueError(f"kind = {kind!r}: allowed are call, copy, gossip and drop")
+        for node in (start, end):
+            if node not in self._graph:
+                raise ValueError(f"{node!r} is not in the graph")
+        ids = node_ids(list(self._graph))
+        self.send({"type": "tick", "pulses": [[ids[start], ids[end], kind, 1]]})
+
+
+def _graph_ring(graph: nx.Graph) -> dict[str, Any]:
+    return ring_of(graph) if isinstance(graph.graph.get("arcs"), list) else {"owners": [], "arcs": []}

@@ -1,0 +1,1 @@
+"""Space-time (Lamport) diagrams of a run's events, as SVG, text and widgets."""

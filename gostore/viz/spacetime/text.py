@@ -1,0 +1,70 @@
+"""Renders a space-time diagram as plain text, for a terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from gostore.viz.cluster.recent_events import affected_nodes
+from gostore.viz.spacetime.bands import BOTH, DISK, DOWN, INSIDE, NETWORK, PAUSED
+from gostore.viz.spacetime.labels import short
+
+if TYPE_CHECKING:
+    from gostore.viz.spacetime.model import SpaceTime
+
+CELL: Final = 8
+
+
+_TRACKS: Final = {BOTH: "!", INSIDE: "I", DOWN: " ", PAUSED: ".", NETWORK: ":", DISK: ";"}
+
+KEY: Final = (
+    "  o sends   -> arrives   x is dropped   * anything else   # a fault   @ look here\n"
+    "  | runs    (blank) down    . paused    : network fault    ; disk fault"
+)
+KEY_INSIDE: Final = "  I inside    ! inside while another node is"
+
+
+def text_diagram(diagram: SpaceTime) -> str:
+    """Render a diagram as text, with a column for each node and an arrow in each row where a message arrives."""
+    columns = {node: CELL // 2 + CELL * index for index, node in enumerate(diagram.nodes)}
+    width = CELL * len(columns)
+    header = "".join(short(node, CELL - 1).center(CELL) for node in diagram.nodes)
+    lines = [diagram.title, diagram.note, "", f"  {'time s':>10}  {header}".rstrip()]
+    before = ""
+    for index, row in enumerate(diagram.rows):
+        now = f"{row.event.time_s:.6f}"
+        track = _track(diagram, index, columns, width)
+        focus = ">>" if index in (diagram.focus, *diagram.marked) else "  "
+        label = row.words if row.event.kind == "fault" else f"{row.event.node} {row.words}"
+        lines.append(f"{focus}{now if now != before else '':>10}  {track}  {label}".rstrip())
+        if index == diagram.too_late:
+            lines.append(f"  {'too late':>10}  {'~' * width}")
+        before = now
+    inside = any(band.look == INSIDE for band in diagram.bands)
+    return "\n".join([*lines, "", KEY, *([KEY_INSIDE] if inside else [])])
+
+
+def _track(diagram: SpaceTime, index: int, columns: Mapping[str, int], width: int) -> str:
+    row = diagram.rows[index]
+    track = [" "] * width
+    for node, column in columns.items():
+        looks = [band.look for band in diagram.bands if band.node == node and band.first <= index <= band.last]
+        # Show the most severe band; for example, "down" hides a network fault.
+        track[column] = next((_TRACKS[look] for look in _TRACKS if look in looks), "|")
+    at = columns.get(row.event.node)
+    if row.event.kind == "fault":
+        for node in affected_nodes(row.event.data["arguments"], diagram.nodes):
+            track[columns[node]] = "#"
+    elif at is not None:
+        if row.source is not None:
+            start = columns.get(diagram.rows[row.source].event.node, at)
+            step = 1 if start < at else -1
+            for offset in range(start + step, at, step):
+                track[offset] = "+" if offset in columns.values() else "-"
+            track[at - step] = ">" if step > 0 else "<"
+        track[at] = (
+            "@"
+            if index in (diagram.focus, *diagram.marked)
+            else {"send": "o", "recv": "o", "drop": "x"}.get(row.event.kind, "*")
+        )
+    return "".join(track)

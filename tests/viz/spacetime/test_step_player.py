@@ -1,0 +1,82 @@
+"""A recorded protocol run goes message by message, with the attributes that each step has changed."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import BadRequest
+from gostore.testbed.attributes import CALLBACKS_MAX, preview_value
+from gostore.trace.kept import EventBuffer
+from gostore.viz.live.journal_player import Recording
+from gostore.viz.spacetime.step_player import Steps
+
+
+class Count:
+    def __init__(self, me: Any) -> None:
+        self.me = me
+        self.heard: list[int] = []
+
+    def on_request(self, request: Any) -> None:
+        self.heard.append(0)
+        self.me.send("n2", ["add", 5])
+        request.reply("done")
+
+    def on_message(self, sender: str, message: Any) -> None:
+        self.heard.append(message[1])
+        self.me.timer("later", 1)
+
+    def on_timer(self, name: str) -> None:
+        self.heard.clear()
+
+
+@pytest.fixture
+def steps() -> Steps:
+    with gs.simulate(2, protocol=Count, seed=1) as cluster:
+        cluster.ask_sync("n1", "add", 1)
+        cluster.sleep_sync(3)
+        cluster.faults.kill_sync("n1")
+    played = cluster.events.play()
+    assert isinstance(played, Steps)
+    assert isinstance(cluster.events.play(by_time=True), Recording)
+    return played
+
+
+def test_each_step_has_its_message_and_what_it_changed(steps: Steps) -> None:
+    told = [(frame["words"], frame["nodes"]) for frame in steps.frames if frame["kind"] != "node_started"]
+    assert told == [
+        ('n1 is asked: add 1, answers add: done, sends "add 5" to n2', {"n1": {"attributes": [["heard", "[0]"]]}}),
+        ('n2 gets "add 5" from n1', {"n2": {"attributes": [["heard", "[5]"]]}}),
+        ("n2: a timer expires", {"n2": {"attributes": [["heard", "[]"]]}}),
+        ("n1 is killed", {"n1": {"state": "down"}}),
+    ]
+    message = next(frame for frame in steps.frames if frame["kind"] == "recv")
+    assert (message["from"], message["node"], message["text"]) == ("n1", "n2", "add 5")
+
+
+def test_it_begins_when_all_nodes_run(steps: Steps) -> None:
+    assert steps.frames[steps.first]["kind"] == "node_started"
+    assert steps.frames[steps.first + 1]["kind"] == "request"
+
+
+def test_a_journal_without_nodes_is_refused() -> None:
+    with gs.simulate(1, protocol=Count, seed=1) as cluster:
+        pass
+    cluster.events._kept = EventBuffer(1)
+    with pytest.raises(BadRequest, match="nothing to play"):
+        cluster.events.play()
+
+
+def test_a_long_run_costs_no_more_notes_than_a_short_one() -> None:
+    with gs.simulate(2, protocol=Count, seed=1) as cluster:
+        for _ in range(CALLBACKS_MAX):
+            cluster.ask_sync("n1", "add", 1)
+    assert len(cluster.events.attributes) == CALLBACKS_MAX
+
+
+@pytest.mark.parametrize("value", [list(range(10**5)), dict.fromkeys(range(10**5)), set(range(10**5)), "x" * 10**5])
+def test_a_large_attribute_is_told_by_its_beginning(value: Any) -> None:
+    assert len(preview_value(value)) <= 60
+    assert isinstance(value, str) or preview_value(value).startswith("100000: ")
