@@ -87,12 +87,12 @@ class GoStoreClient:
     ``spec["at"]`` has ``cluster``, ``secret``, ``members`` (name -> serialized address) and ``via`` (the shard's
     leader). The connection runs directly on this event loop, as in a Python service; ``cluster.db`` would add a hop to
     its background thread. Commits made in the same event loop iteration are batched into one request
-    (:mod:`gostore.client.commits`).
+    (:mod:`gostore.client.commit_batching`).
     """
 
     def __init__(self, spec: Spec) -> None:
         from gostore.client.connection import Connection, client_env
-        from gostore.client.keyvalue import RemoteKeyValue
+        from gostore.client.remote_keyvalue import RemoteKeyValue
         from gostore.core.address import Address
         from gostore.core.keyvalue import Write
 

@@ -16,7 +16,7 @@ from typing import Any, Final
 import click
 
 from gostore.cli.common import at_option, client, command, print_json, report, say, set_option, wants_json
-from gostore.client.newest import newest_reporter
+from gostore.client.status.latest_view import newest_reporter
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.system.extras import how_to_install
@@ -76,7 +76,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
     If --nodes is larger than the number of nodes in PATH, new nodes join the cluster.
     """
     import gostore as gs
-    from gostore.client.record import read_record
+    from gostore.client.cluster_file import read_record
     from gostore.config import read_settings
     from gostore.launch.place import members_in
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import click
 
-from gostore.client import health
+from gostore.client.status import health
 from gostore.core.errors import GoStoreError, Timeout, Unavailable
 from gostore.core.glossary import pointer
 

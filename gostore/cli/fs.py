@@ -23,7 +23,7 @@ from gostore.cli.common import (
     wants_json,
 )
 from gostore.cli.completion import ClusterPath
-from gostore.client.local import OF_A_CLUSTER
+from gostore.client.transfer.local_files import OF_A_CLUSTER
 from gostore.core.errors import BadRequest, NotADirectory, NotFound
 
 PREFIX: Final = "gostore:"

@@ -10,7 +10,7 @@ from typing import Any, Final
 import click
 
 from gostore.cli.common import client, on_cluster, print_json, say, shown_size, table
-from gostore.client import health
+from gostore.client.status import health
 
 PASSING_S: Final = 6.0
 """How long a transient problem, such as an election, may last before it is reported, in seconds."""

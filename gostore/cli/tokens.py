@@ -7,7 +7,7 @@ import os
 import secrets
 from pathlib import Path
 
-from gostore.client.record import read_record, write_record
+from gostore.client.cluster_file import read_record, write_record
 from gostore.core.errors import BadRequest
 
 

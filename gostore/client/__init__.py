@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 from gostore.lazy import lazy
 
 if TYPE_CHECKING:
+    from gostore.client.cluster_location import read_connection
     from gostore.client.files import FsHandle
     from gostore.client.objects import DbHandle, TransactionHandle
-    from gostore.client.remote import AdminHandle
-    from gostore.client.target import read_connection
+    from gostore.client.store_client import AdminHandle
     from gostore.client.watch import Watch
     from gostore.usercode.capture.from_object import policy_source
 
@@ -32,7 +32,7 @@ __all__ = [
 ]
 
 _HOMES = {
-    "AdminHandle": "gostore.client.remote",
+    "AdminHandle": "gostore.client.store_client",
     "Client": "gostore.testbed.connect",
     "DbHandle": "gostore.client.objects",
     "FsHandle": "gostore.client.files",
@@ -41,7 +41,7 @@ _HOMES = {
     "connect": "gostore.testbed.connect",
     "connect_at": "gostore.testbed.connect",
     "policy_source": "gostore.usercode.capture.from_object",
-    "read_connection": "gostore.client.target",
+    "read_connection": "gostore.client.cluster_location",
 }
 
 __getattr__, __dir__ = lazy(__name__, _HOMES)

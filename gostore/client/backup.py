@@ -29,7 +29,7 @@ from typing import Any, BinaryIO, Final
 
 from gostore.client.backup_file import Reader, Writer
 from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
-from gostore.client.keyvalue import RemoteKeyValue
+from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import (
     AlreadyExists,
     BadRequest,

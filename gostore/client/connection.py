@@ -16,9 +16,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.client.commits import CommitBatcher
-from gostore.client.routes import LeaderCache
-from gostore.client.window import THROTTLED, WriteWindow
+from gostore.client.commit_batching import CommitBatcher
+from gostore.client.leader_cache import LeaderCache
+from gostore.client.write_window import THROTTLED, WriteWindow
 from gostore.comm import Endpoint, Reply
 from gostore.config import CommConfig
 from gostore.core.address import Address

@@ -30,11 +30,11 @@ from fsspec.core import get_compression
 from fsspec.spec import AbstractBufferedFile
 from fsspec.utils import tokenize
 
+from gostore.client.cluster_location import absolute
 from gostore.client.files import FsHandle
-from gostore.client.literal import LiteralPaths
-from gostore.client.local import LINK_TYPE
-from gostore.client.located import LazyConnection
-from gostore.client.target import absolute
+from gostore.client.fsspec_connection import LazyConnection
+from gostore.client.fsspec_paths import LiteralPaths
+from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core.errors import (
     AlreadyExists,
     GoStoreError,

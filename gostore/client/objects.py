@@ -10,7 +10,7 @@ from typing import Any, Final, Self, TypeVar
 
 from gostore.client import backup
 from gostore.client.connection import TIMEOUT_S, Connection
-from gostore.client.keyvalue import RemoteKeyValue
+from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.client.watch import Watch
 from gostore.core.blocks import Block
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Value, Write

@@ -13,7 +13,7 @@ import os
 from typing import Final
 
 from gostore.client.connection import Connection
-from gostore.client.thread import ClientThread
+from gostore.client.io_thread import ClientThread
 from gostore.launch.control import ZygoteClient
 from gostore.launch.place import ClusterDirectory
 

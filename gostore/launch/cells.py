@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 
 if TYPE_CHECKING:
     from gostore.launch.processes import ProcessClusterBase

@@ -16,10 +16,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from gostore.client.cluster_file import read_record
 from gostore.client.connection import Connection, client_env
+from gostore.client.io_thread import client_thread
 from gostore.client.nodes import ProcessState
-from gostore.client.record import read_record
-from gostore.client.thread import client_thread
 from gostore.cluster.anchored import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.launch.invitation import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode

@@ -2,7 +2,7 @@
 
 ::
 
-    <path>/cluster.json   see gostore.client.record
+    <path>/cluster.json   see gostore.client.cluster_file
     <path>/lock           locked while the cluster runs
     <path>/anchor         a marker file that detects copies of the directory (gostore.recovery.copies)
     <path>/zygote.log     the zygote's output

@@ -18,11 +18,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from gostore.client.cluster_file import read_record, write_record
 from gostore.client.connection import Connection, client_env
+from gostore.client.event_receiver import JournalReceiver
+from gostore.client.io_thread import client_thread
 from gostore.client.nodes import NodeHandle, ProcessState
-from gostore.client.receiver import JournalReceiver
-from gostore.client.record import read_record, write_record
-from gostore.client.thread import client_thread
 from gostore.config import NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire

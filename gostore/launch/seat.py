@@ -12,9 +12,9 @@ import re
 import unicodedata
 from typing import Any, Final
 
-from gostore.client.conditions import Missing, Statuses, silent, successful_statuses
-from gostore.client.target import Target
-from gostore.client.thread import client_thread
+from gostore.client.cluster_location import Target
+from gostore.client.io_thread import client_thread
+from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.cluster.anchored import is_anchor
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable

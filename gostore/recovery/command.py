@@ -10,9 +10,9 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from gostore.client.cluster_file import read_record, write_record
+from gostore.client.cluster_location import CLUSTER_VARIABLE, SECRET_VARIABLE, host_for
 from gostore.client.connection import Connection, client_env
-from gostore.client.record import read_record, write_record
-from gostore.client.target import CLUSTER_VARIABLE, SECRET_VARIABLE, host_for
 from gostore.config import StorageConfig
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.recovery import fence, offline

@@ -12,10 +12,10 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
-from gostore.client.conditions import successful_statuses
 from gostore.client.connection import Connection
+from gostore.client.event_receiver import JournalReceiver
 from gostore.client.nodes import NodeHandle, ProcessState
-from gostore.client.receiver import JournalReceiver
+from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.events import Event
 from gostore.core.twins import Runner, sync_twin

@@ -1,6 +1,7 @@
 """Connects to an already running cluster, by address and secret (:func:`connect`) or by its directory.
 
-The resulting client is a :class:`~gostore.client.remote.StoreClient` that also has the interface of a launched cluster.
+The resulting client is a :class:`~gostore.client.store_client.StoreClient` that also has the interface of a launched
+cluster.
 """
 
 from __future__ import annotations
@@ -9,8 +10,8 @@ import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from gostore.client.remote import StoreClient
-from gostore.client.target import Target, parse_seeds, read_connection
+from gostore.client.cluster_location import Target, parse_seeds, read_connection
+from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
 from gostore.core.twins import sync_twin
 
@@ -26,7 +27,7 @@ class Client(StoreClient):
 
     ``fs`` gives access to the cluster's files (:class:`~gostore.client.files.FsHandle`), ``db`` to its objects
     (:class:`~gostore.client.objects.DbHandle`) and ``admin`` to its nodes
-    (:class:`~gostore.client.remote.AdminHandle`). ``cluster`` has the same interface as a launched cluster.
+    (:class:`~gostore.client.store_client.AdminHandle`). ``cluster`` has the same interface as a launched cluster.
     """
 
     def __init__(self, target: Target) -> None:

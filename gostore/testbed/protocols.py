@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check.history import History
-from gostore.client.conditions import Missing, Statuses, silent, successful_statuses
 from gostore.client.nodes import ProcessState
-from gostore.client.snapshot import SCHEMA_VERSION
+from gostore.client.status.snapshot import SCHEMA_VERSION
+from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.core.errors import BadRequest, NotSupported, RequestFailed, Timeout
 from gostore.core.events import Event
 from gostore.core.twins import Runner, sync_twin

@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from gostore.client import conditions
-from gostore.client.conditions import Missing, Statuses, successful_statuses
-from gostore.client.consensus import merged_groups
+from gostore.client.decommission import retire
 from gostore.client.files import FsHandle
-from gostore.client.newest import MemberReports, newest_reporter
 from gostore.client.nodes import ProcessState
 from gostore.client.objects import DbHandle
-from gostore.client.retire import retire
-from gostore.client.snapshot import NodeFacts, snapshot
+from gostore.client.status import wait_conditions
+from gostore.client.status.latest_view import MemberReports, newest_reporter
+from gostore.client.status.raft_groups import merged_groups
+from gostore.client.status.snapshot import NodeFacts, snapshot
+from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable, Unreachable
 from gostore.core.events import Event
 from gostore.core.twins import Runner, sync_twin
@@ -99,7 +99,7 @@ class Testbed(Cluster):
     # waiting
 
     def _not_ready(self, statuses: Statuses) -> Missing:
-        return conditions.not_ready(statuses)
+        return wait_conditions.not_ready(statuses)
 
     async def _wait_added(self, name: str) -> None:
         await self.wait_state(name, "online")
@@ -113,7 +113,9 @@ class Testbed(Cluster):
 
         def missing(statuses: Statuses) -> Missing:
             silent = [] if statuses else [(name, self.why_ended(name)) for name in self.nodes]
-            return conditions.not_settled(statuses, (name for name in self.nodes if name not in statuses)) or silent
+            return (
+                wait_conditions.not_settled(statuses, (name for name in self.nodes if name not in statuses)) or silent
+            )
 
         await self.wait_until(missing, "the cluster is not settled", timeout_s)
 
@@ -128,7 +130,9 @@ class Testbed(Cluster):
             raise BadRequest(f"there is no node {node!r}; there are {', '.join(self.nodes)}")
         if state not in STATES:
             raise BadRequest(f"state = {state!r}: no such state; allowed are {', '.join(STATES)}")
-        await self.wait_until(conditions.not_seen_as(node, state), f"not every node sees {node} as {state}", timeout_s)
+        await self.wait_until(
+            wait_conditions.not_seen_as(node, state), f"not every node sees {node} as {state}", timeout_s
+        )
 
     wait_state_sync = sync_twin(wait_state)
 
@@ -137,7 +141,7 @@ class Testbed(Cluster):
 
         Raises :class:`Timeout`.
         """
-        await self.wait_until(conditions.not_at_epoch(epoch), f"not every node is at epoch {epoch}", timeout_s)
+        await self.wait_until(wait_conditions.not_at_epoch(epoch), f"not every node is at epoch {epoch}", timeout_s)
 
     wait_epoch_sync = sync_twin(wait_epoch)
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 import pytest
 
 import gostore as gs
-from gostore.client.sources import PIECE_SIZE_BYTES
+from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
 from gostore.core.errors import BadRequest, Conflict
 from gostore.services.fs.filesystem import READ_SIZE_BYTES_MAX as READ_SIZE_BYTES
 from gostore.testbed import Testbed

@@ -9,7 +9,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from gostore.client.record import read_record
+from gostore.client.cluster_file import read_record
 from gostore.core.auth import rest_token
 from gostore.testbed import Testbed
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from gostore.client import sources
-from gostore.client.sources import PIECE_SIZE_BYTES
+from gostore.client.transfer import upload_sources
+from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
 from gostore.core.errors import (
     BadRequest,
     Conflict,
@@ -176,7 +176,7 @@ def test_an_upload_goes_on_elsewhere_when_its_node_is_lost(cluster: Testbed) -> 
 
 def test_a_pause_of_the_source_does_not_end_the_upload(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
     """The node is told that the writer is still there; only then does the rest come."""
-    monkeypatch.setattr(sources, "IDLE_S", 0.001)
+    monkeypatch.setattr(upload_sources, "IDLE_S", 0.001)
     content = os.urandom(2 * PIECE_SIZE_BYTES + 5)
     connection, told = cluster._connected(), threading.Event()
     send = connection.call_node

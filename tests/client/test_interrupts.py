@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 
 
 async def write() -> None:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.client.connection import Connection
-from gostore.client.sources import PIECE_SIZE_BYTES
+from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
 from gostore.core.errors import PreconditionFailed
 from gostore.sim import SimCluster
 from tests.support import seeds

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 from gostore.core.twins import SyncTwins, sync_iterator_twin, sync_twin
 
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.faults import NO_FAULT, Faults, Link, LinkFault
 

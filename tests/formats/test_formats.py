@@ -40,7 +40,7 @@ from write_v1 import (
 
 import gostore as gs
 from gostore.client.backup_file import Reader
-from gostore.client.record import read_record
+from gostore.client.cluster_file import read_record
 from gostore.cluster import RingCache, View
 from gostore.comm.endpoint import Endpoint
 from gostore.comm.packets import Codec

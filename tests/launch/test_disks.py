@@ -10,8 +10,8 @@ from click.testing import CliRunner
 
 import gostore as gs
 from gostore.cli import main
+from gostore.client.cluster_file import read_record
 from gostore.client.nodes import ProcessState
-from gostore.client.record import read_record
 from gostore.core.errors import ConfigError
 from gostore.recovery.copies import refuse_copy
 

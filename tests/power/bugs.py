@@ -30,7 +30,7 @@ from schedules import (
 )
 
 from gostore import node
-from gostore.client.keyvalue import RemoteKeyValue
+from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.comm import calls, outbox
 from gostore.consensus import configuration
 from gostore.consensus.configuration import NOBODY, Configuration

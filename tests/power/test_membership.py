@@ -14,7 +14,7 @@ from unittest.mock import patch
 
 import pytest
 
-from gostore.client import conditions
+from gostore.client.status import wait_conditions
 from gostore.core.errors import Timeout
 from gostore.services.cls import swim
 from gostore.services.cls.detection import DetectorDriver
@@ -75,7 +75,7 @@ def a_cleared_suspicion_wakes_nobody() -> Iterator[None]:
 
 
 def ready_without_the_voters() -> Any:
-    return patch.object(conditions, "_not_voting", lambda statuses: [])
+    return patch.object(wait_conditions, "_not_voting", lambda statuses: [])
 
 
 def a_founder_without_a_log_asks_nobody() -> Any:

@@ -17,7 +17,7 @@ import aiohttp
 
 import gostore as gs
 from gostore.client.connection import TIMEOUT_S, Connection
-from gostore.client.sources import PIECE_SIZE_BYTES
+from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
 from gostore.core.auth import rest_token
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.keyvalue import RequestIds

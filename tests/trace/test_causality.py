@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.trace import Causality, Journal

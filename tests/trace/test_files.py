@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.events import Event
 from gostore.trace import Gap, Journal

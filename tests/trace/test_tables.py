@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 from hypothesis import given
 
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.events import KINDS, Event
 from gostore.trace import Journal

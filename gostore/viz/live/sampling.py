@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Any, Final
 
-from gostore.client.consensus import with_leader
+from gostore.client.status.raft_groups import with_leader
 from gostore.core.events import Event
 from gostore.core.stamps import stamp_wall_ms
 from gostore.viz.cluster.partitions import replica_shortfall

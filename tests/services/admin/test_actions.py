@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client import health
+from gostore.client.status import health
 from gostore.sim import SimCluster
 from tests.support import seeds
 

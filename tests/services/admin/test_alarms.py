@@ -9,7 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.cli.status import _look
-from gostore.client import health
+from gostore.client.status import health
 from gostore.core.errors import Corrupt
 from gostore.sim import SimCluster
 from gostore.sim.disks import intact_chunks

@@ -52,7 +52,7 @@ def test_a_node_without_memory_stops_writes_everywhere_and_deleting_goes_on() ->
 
 
 def _problems(cluster: SimCluster) -> list[str]:
-    from gostore.client import health
+    from gostore.client.status import health
 
     cluster.snapshot_sync()
     return list(map(str, health.problems(cluster._statuses, [])))

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from gostore.client.listings import ListedEntry
+from gostore.client.tree.listing import ListedEntry
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.keyvalue import Write
 from gostore.services.fs import listing

@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gostore.cli import main
-from gostore.client.thread import client_thread
+from gostore.client.io_thread import client_thread
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.trace import Journal

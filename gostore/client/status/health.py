@@ -1,0 +1,225 @@
+"""Cluster health checks: derives problems from the nodes' statuses, each with its cause and the operator's remedy."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from gostore.client.status.latest_view import newest_reporter
+
+Status = Mapping[str, Any]
+
+COPIES: Final = "copies shard "
+"""The prefix of the ``unsettled`` entry with which a leader reports a missing or lagging replica of its shard."""
+
+MOVES: Final = "moves "
+"""The prefix of the ``unsettled`` entry with which a leader reports a membership change of its shard."""
+
+NOT_JOINED: Final = "has not joined yet"
+"""The ``unsettled`` entry with which a node reports that its current incarnation is not a member yet."""
+
+UNTIL_COMPLETE: Final = "stop no other node until this is complete"
+
+LOST_SHOWN: Final = 10
+"""The maximum number of lost files that the status report lists by name."""
+
+COMPARED: Final = ("ring.replicas", "db.replication", "cls.profile")
+"""The settings that should be equal on all nodes. The status report notes any differences."""
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """A health problem of a cluster, with its cause (``reason``) and the recommended remedy (``action``).
+
+    ``kind`` identifies the problem for as long as it lasts. ``passing``: the problem may be transient and resolve
+    itself within seconds.
+    """
+
+    kind: str
+    reason: str
+    action: str
+    passing: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.reason}: {self.action}"
+
+
+def problems(answers: Mapping[str, Status], silent: Iterable[str]) -> list[Problem]:
+    """Return the cluster's current health problems.
+
+    ``answers`` maps node names to their statuses. ``silent`` lists the nodes that did not reply.
+    """
+    newest_node = newest_reporter(dict(answers))
+    if newest_node is None:  # No member has replied, so the cluster's state is unknown.
+        action = "check that the nodes are running and that no firewall blocks their ports"
+        return [Problem("silent", "no node answers", action, passing=True)]
+    about, silent = answers[newest_node], list(silent)
+    return [
+        *_members(answers, about, silent),
+        *_newcomers(answers, about),
+        *_leaders(answers, about, silent),
+        *_masters(answers, about, silent),
+        *_copies(answers),
+        *_capacity(answers),
+    ]
+
+
+def _members(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
+    detected = []
+    suspected = {name for status in answers.values() for name in status["suspect"]}
+    for name, member in about["members"].items():
+        state = member["state"]
+        if _is_new(answers.get(name), member):
+            continue  # _newcomers reports this node.
+        if state == "offline":
+            action = (
+                f"start it again; if it exits again, see its log for the remedy; if it will not come back, "
+                f"run: gostore remove {name}"
+            )
+            detected.append(Problem(f"offline {name}", f"{name} is offline", action))
+        elif state in ("joining", "connecting"):
+            action = "its log says what it waits for"
+            detected.append(Problem(f"joining {name}", f"{name} is {state}", action, passing=True))
+        elif state in ("disconnecting", "leaving"):
+            reason = f"{name} {'stops' if state == 'disconnecting' else 'gives its data to other nodes'}"
+            detected.append(Problem(f"going {name}", reason, UNTIL_COMPLETE, passing=True))
+        elif state == "online" and (name in silent or name not in answers or name in suspected):
+            reason = f"{name} does not answer{'' if name in silent or name not in answers else ' all other nodes'}"
+            action = "check whether its process is stopped or overloaded, and whether a firewall blocks its ports"
+            detected.append(Problem(f"silent {name}", reason, action, passing=True))
+    return detected
+
+
+def _newcomers(answers: Mapping[str, Status], about: Status) -> list[Problem]:
+    """Return a problem for each node that has not joined in its current incarnation or has an outdated membership view.
+
+    The other nodes' reports about replicas do not hold for such a node yet. For example, a node that restarted with an
+    empty disk replies before the others have noticed that its previous incarnation is gone.
+    """
+    detected = []
+    for name, status in answers.items():
+        member = about["members"].get(name)
+        if member is None or _is_new(status, member):
+            detected.append(Problem(f"joining {name}", f"{name} {NOT_JOINED}", UNTIL_COMPLETE, passing=True))
+        elif member["state"] == "online" and (NOT_JOINED in status["unsettled"] or status["epoch"] < about["epoch"]):
+            reason = f"{name} does not know the latest list of members yet"
+            detected.append(Problem(f"joining {name}", reason, UNTIL_COMPLETE, passing=True))
+    return detected
+
+
+def _is_new(status: Status | None, member: Mapping[str, Any]) -> bool:
+    """Return whether a node reports a later incarnation than the one in the cluster's list of members."""
+    return status is not None and member["incarnation"] < status["incarnation"]
+
+
+def _leaders(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
+    led = {shard for status in answers.values() for shard in status["shards"]}
+    without = [shard for shard in range(about["shard_count"]) if shard not in led]
+    if not without:
+        return []
+    reason = f"{_shards(without)} of {about['shard_count']} {'has' if len(without) == 1 else 'have'} no leader"
+    held = [sum(shard in status["shards_held"] for status in answers.values()) for shard in without]
+    lost = min(held) <= about["replicas"] // 2
+    return [Problem("leaders", reason, _leaderless_remedy(about, silent, lost=lost), passing=True)]
+
+
+def _leaderless_remedy(about: Status, silent: list[str], *, lost: bool = False) -> str:
+    """Return the remedy for a leaderless group. ``lost``: the responding nodes hold no majority of its replicas."""
+    down = [name for name, member in about["members"].items() if member["state"] == "offline" or name in silent]
+    if down:
+        return f"start {' and '.join(down)} again, or if their disks are lost for good, see gostore recover --help"
+    if lost:
+        return "a majority of their replicas was on disks that are lost, see gostore recover --help"
+    return "the logs of the nodes say what they wait for"
+
+
+def _masters(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
+    """Return a problem if the masters' group, which decides on membership, lacks a leader or its full set of voters."""
+    voting_reports = [status["voting"] for status in answers.values() if "voting" in status]
+    leading = [voting for voting in voting_reports if voting["leads"]]
+    if voting_reports and not leading:
+        return [Problem("master", "the cluster has no master", _leaderless_remedy(about, silent), passing=True)]
+    # A deposed leader may still believe that it leads.
+    if not leading or any(voting["complete"] for voting in leading):
+        return []
+    return [Problem("masters", "the group of masters is being changed", UNTIL_COMPLETE, passing=True)]
+
+
+def _copies(answers: Mapping[str, Status]) -> list[Problem]:
+    shards = sorted(
+        int(entry[len(COPIES) :].partition(" ")[0])
+        for status in answers.values()
+        for entry in status["unsettled"]
+        if entry.startswith(COPIES)
+    )
+    chunks = sum(status["repair"]["missing"] for status in answers.values())
+    parts = [f"of {_shards(shards)}"] if shards else []
+    parts += [f"of {chunks} pieces of files"] if chunks else []
+    if parts:
+        return [Problem("copies", f"copies {' and '.join(parts)} are missing", UNTIL_COMPLETE, passing=True)]
+    if any(entry.startswith(MOVES) for status in answers.values() for entry in status["unsettled"]):
+        return [Problem("copies", "replicas of shards are being moved", UNTIL_COMPLETE, passing=True)]
+    if busy := [name for name, status in answers.items() if status["repair"]["active"]]:
+        reason = f"{' and '.join(busy)} {'looks' if len(busy) == 1 else 'look'} for missing copies of files"
+        return [Problem("copies", reason, UNTIL_COMPLETE, passing=True)]
+    return []
+
+
+def _capacity(answers: Mapping[str, Status]) -> list[Problem]:
+    detected = []
+    for name, status in answers.items():
+        if refusal := status.get("disk", {}).get("refuses"):
+            action = "delete files, give it more space, or add a node"
+            detected.append(Problem(f"disk {name}", f"{name} takes no more files, as {refusal}", action))
+        if status.get("short_of_memory"):
+            action = "delete objects, or give it more memory"
+            detected.append(Problem(f"memory {name}", f"{name} takes no more objects, as its memory is full", action))
+    return detected
+
+
+def complete(found: Iterable[Problem]) -> bool:
+    """Return whether the problems include no missing replica or node, so that it is safe to stop another node.
+
+    Only a full disk or full memory is tolerated.
+    """
+    return all(problem.kind.startswith(("disk ", "memory ")) for problem in found)
+
+
+def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:
+    """Convert the result of :meth:`gostore.client.files.FsHandle.lost` into problems.
+
+    Lost files are no reason to keep a node from being stopped.
+    """
+    detected = [Problem(f"lost {file['path']}", file["reason"], file["action"]) for file in files[:LOST_SHOWN]]
+    if len(files) > LOST_SHOWN:
+        reason = f"{len(files) - LOST_SHOWN} more files are damaged"
+        detected.append(Problem("lost", reason, "`gostore fs scrub` names them"))
+    return detected
+
+
+def notes(answers: Mapping[str, Status]) -> list[str]:
+    """Return non-urgent warnings: settings that differ between nodes, and disks that corrupt data."""
+    warnings = []
+    for name, status in answers.items():
+        if healed := status["repair"].get("healed"):
+            what = "1 damaged piece" if healed == 1 else f"{healed} damaged pieces"
+            warnings.append(f"{name} has replaced {what} of files since its start: its disk may be failing")
+    for setting in COMPARED:
+        values = {name: status["settings"][setting] for name, status in answers.items() if "settings" in status}
+        if len(set(map(str, values.values()))) > 1:
+            different = ", ".join(f"{name} has {value}" for name, value in values.items())
+            warnings.append(f"{setting} is not the same on all nodes: {different}")
+    return warnings
+
+
+def _shards(numbers: Collection[int]) -> str:
+    """Format ascending shard numbers with ranges, such as ``shard 7`` or ``shards 0-3, 7``."""
+    runs: list[list[int]] = []
+    for number in numbers:
+        if runs and number <= runs[-1][1] + 1:
+            runs[-1][1] = number
+        else:
+            runs.append([number, number])
+    shown = ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in runs)
+    return f"shard{'s' if len(set(numbers)) > 1 else ''} {shown}"

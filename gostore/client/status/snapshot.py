@@ -1,0 +1,115 @@
+"""Builds the status snapshot of a cluster: the JSON document that the views render.
+
+:mod:`gostore.viz.cluster.graph` documents the schema.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from gostore.client.status.latest_view import newest_reporter
+from gostore.core.pace import ADVICE
+
+SCHEMA_VERSION = 2
+
+
+@dataclass(slots=True)
+class NodeFacts:
+    """The input for one node of a status snapshot: the testbed's data on its process, and its latest status report.
+
+    ``stale`` is true if the node did not reply to the latest query.
+    """
+
+    name: str
+    alive: bool
+    paused: bool
+    pid: int | None
+    address: str | None
+    rest: str | None
+    status: Mapping[str, Any] = field(default_factory=dict)
+    stale: bool = False
+
+
+def snapshot(
+    facts: Sequence[NodeFacts],
+    *,
+    name: str,
+    world: str,
+    time_s: float,
+    started_ms: int,
+    running: bool,
+    arcs: Sequence[Any],
+    links: Sequence[Mapping[str, Any]],
+    groups: Sequence[Mapping[str, Any]],
+    replication: str | None,
+) -> dict[str, Any]:
+    """Assemble the status snapshot of a cluster. ``facts`` has an entry for each node, in launch order."""
+    known = {fact.name: fact.status for fact in facts if fact.status}
+    answered = {fact.name: fact.status for fact in facts if fact.status and not fact.stale}
+    fresh = list(answered.values())
+    # If no node replies, use the last known statuses.
+    newest_node = newest_reporter(answered or known)
+    about: Mapping[str, Any] = known[newest_node] if newest_node is not None else {}
+    repairs = [status["repair"] for status in fresh]
+    return {
+        "version": SCHEMA_VERSION,
+        "name": name,
+        "world": world,
+        "time_s": round(time_s, 3),
+        "started_ms": started_ms,
+        "running": running,
+        "epoch": about.get("epoch", 0),
+        "master": about.get("master"),
+        "replicas": about.get("replicas"),
+        "shards": about.get("shard_count"),
+        "placement": about.get("placement"),
+        "nodes": [_node(fact, about.get("members", {}), fresh) for fact in facts],
+        "arcs": list(arcs),
+        "links": list(links),
+        "overload": overload(fresh),
+        "replication": replication,
+        "groups": list(groups),
+        "repair": {
+            "active": any(repair["active"] for repair in repairs),
+            "missing": sum(repair["missing"] for repair in repairs),
+            "copied": sum(repair["copied"] for repair in repairs),
+        },
+    }
+
+
+def overload(statuses: Iterable[Mapping[str, Any]]) -> str | None:
+    """Return a warning, with advice, about the nodes that lag for lack of CPU or disk time, or None if none does."""
+    late = {status["name"]: status["pace"] for status in statuses if status.get("pace", {}).get("overloaded")}
+    if not late:
+        return None
+    worst_s = max(max(pace["late_s"], pace["answer_s"]) for pace in late.values())
+    return f"the machine is overloaded: {', '.join(late)} run up to {worst_s:.1f} s late; {ADVICE}"
+
+
+def _node(
+    fact: NodeFacts, members: Mapping[str, Mapping[str, Any]], fresh: Sequence[Mapping[str, Any]]
+) -> dict[str, Any]:
+    status = fact.status
+    member = members.get(fact.name, {})
+    return {
+        "name": fact.name,
+        "state": member.get("state", "offline" if not fact.alive else "joining"),
+        "alive": fact.alive,
+        "paused": fact.paused,
+        "suspect": [other["name"] for other in fresh if fact.name in other["suspect"]],
+        "stale": fact.stale,
+        "roles": status.get("roles", []) if fact.alive else [],
+        "epoch": status.get("epoch", 0),
+        "incarnation": status.get("incarnation", 0),
+        "address": fact.address,
+        "rest": fact.rest,
+        "pid": fact.pid,
+        "shards": status.get("shards", []) if fact.alive else [],
+        "shards_held": status.get("shards_held", []) if fact.alive else [],
+        "chunks": status.get("chunks", 0),
+        "bytes": status.get("bytes", 0),
+        "counters": dict(status.get("counters", {})),
+        "pace": dict(status.get("pace", {})),
+    }

@@ -1,0 +1,156 @@
+"""The conditions that a testbed can wait for, as pure functions of the nodes' status reports.
+
+Each function takes the replies of the running nodes (a status, or the error that came instead). It returns the reasons
+why the condition does not hold yet, as ``(node, reason)`` pairs that read as a sentence: ``("n3", "is joining")``. An
+empty list means that the condition holds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from gostore.client.status.latest_view import newest_reporter
+from gostore.core.errors import GoStoreError
+
+Status = dict[str, Any]
+Statuses = Mapping[str, Status | GoStoreError]
+Missing = list[tuple[str, str]]
+Condition = Callable[[Statuses], Missing]
+
+
+def successful_statuses(statuses: Statuses) -> dict[str, Status]:
+    """Return the statuses of the nodes that replied, without the errors."""
+    return {name: status for name, status in statuses.items() if not isinstance(status, GoStoreError)}
+
+
+def silent(statuses: Statuses) -> Missing:
+    """Return a ``(node, reason)`` pair for each node that did not reply."""
+    return [
+        (name, f"does not answer ({status.code})")
+        for name, status in statuses.items()
+        if isinstance(status, GoStoreError)
+    ]
+
+
+def not_ready(statuses: Statuses) -> Missing:
+    """Return the reasons why the cluster is not ready yet.
+
+    The cluster is ready when every node is online, sees all others as online, has the same epoch and knows the master,
+    and all members of the masters' group vote.
+    """
+    return _with_quorum_loss(_not_online(statuses) or _not_voting(statuses), statuses)
+
+
+def _not_online(statuses: Statuses) -> Missing:
+    missing, replies = silent(statuses), successful_statuses(statuses)
+    newest_node = newest_reporter(replies)
+    epoch = replies[newest_node]["epoch"] if newest_node is not None else 0
+    for name, status in replies.items():
+        unseen = [other for other in statuses if _state_seen(status, other) != "online"]
+        if status["state"] != "online":
+            missing.append((name, f"is {status['state']}"))
+        elif status["epoch"] < epoch:
+            missing.append((name, f"is at epoch {status['epoch']}, others at {epoch}"))
+        elif unseen:
+            missing.append((name, f"does not see {', '.join(unseen)} online"))
+        elif status["master"] is None:
+            missing.append((name, "knows no master"))
+    return missing
+
+
+def _not_voting(statuses: Statuses) -> Missing:
+    """Return the reasons why the masters' group does not have its full set of voters yet.
+
+    Only the group's leader knows this. While a majority is running, a leader will be elected.
+    """
+    voting_reports = _voting(statuses)
+    leaders = [name for name, voting in voting_reports.items() if voting["leads"]]
+    if voting_reports and not leaders and _lost_quorum(statuses) is None:
+        return [(next(iter(voting_reports)), "waits for an election in the masters' group")]
+    return [
+        (name, f"changes the masters' group; its voters are {', '.join(voting_reports[name]['voters'])} now")
+        for name in leaders
+        if not voting_reports[name]["complete"]
+    ]
+
+
+def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
+    """Return the reasons why the cluster has not settled yet.
+
+    The cluster has settled when it is ready, no node sees a node of ``gone`` as online, and no node has background work
+    left.
+    """
+    missing, gone = _not_online(statuses) or _not_voting(statuses), list(gone)
+    for name, status in successful_statuses(statuses).items():
+        missing += [(name, f"still sees {other} as online") for other in gone if _state_seen(status, other) == "online"]
+        missing += [(name, reason) for reason in status["unsettled"]]
+    return _with_quorum_loss(missing, statuses)
+
+
+def not_seen_as(node: str, state: str) -> Condition:
+    """Return the condition that all other nodes see ``node`` in ``state``."""
+
+    def missing(statuses: Statuses) -> Missing:
+        others = {name: status for name, status in statuses.items() if name != node}
+        different = [
+            (name, f"sees {node} as {_state_seen(status, node)}")
+            for name, status in successful_statuses(others).items()
+            if _state_seen(status, node) != state
+        ]
+        return _with_quorum_loss(silent(others) + different, statuses)
+
+    return missing
+
+
+def not_at_epoch(epoch: int) -> Condition:
+    """Return the condition that all nodes have installed this membership epoch or a later one."""
+
+    def missing(statuses: Statuses) -> Missing:
+        behind = [
+            (name, f"is at epoch {status['epoch']}")
+            for name, status in successful_statuses(statuses).items()
+            if status["epoch"] < epoch
+        ]
+        return _with_quorum_loss(silent(statuses) + behind, statuses)
+
+    return missing
+
+
+def _with_quorum_loss(missing: Missing, statuses: Statuses) -> Missing:
+    """Prepend the loss of the masters' quorum, if any, to the reasons: it blocks every membership change."""
+    lost = _lost_quorum(statuses) if missing else None
+    return missing if lost is None else [lost, *missing]
+
+
+def _lost_quorum(statuses: Statuses) -> tuple[str, str] | None:
+    """Return a ``(node, reason)`` pair if the masters' group has lost its quorum, otherwise None.
+
+    A group with a single voter loses its quorum with that voter.
+    """
+    voting_reports = _voting(statuses)
+    name = newest_reporter(
+        {node: status for node, status in successful_statuses(statuses).items() if node in voting_reports}
+    )
+    if name is None:
+        return None
+    voters = voting_reports[name]["voters"]
+    down = [voter for voter in voters if voter not in statuses]
+    if not down or 2 * len(down) < len(voters):
+        return None
+    who = f"its only voter {down[0]} does" if len(voters) == 1 else f"{', '.join(down)} of {', '.join(voters)} do"
+    return name, f"cannot reach a majority of the masters' group: {who} not run; restart {' or '.join(down)}"
+
+
+def _voting(statuses: Statuses) -> dict[str, Status]:
+    return {name: status["voting"] for name, status in successful_statuses(statuses).items() if "voting" in status}
+
+
+def describe(missing: Missing, shown_max: int = 8) -> str:
+    """Format the reasons as one line, such as ``n3 is joining; n4 does not answer (timeout); and 2 more``."""
+    shown = [f"{name} {reason}" for name, reason in missing[:shown_max]]
+    return "; ".join(shown + ([f"and {len(missing) - shown_max} more"] if len(missing) > shown_max else []))
+
+
+def _state_seen(status: Status, node: str) -> str:
+    return str(status["members"].get(node, {}).get("state", "unknown"))

@@ -1,0 +1,166 @@
+"""A client for a cluster that is already running, with handles for its files, objects and nodes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Generator
+from pathlib import Path
+from typing import Any, Self
+
+from gostore.client.cluster_location import Target, host_for
+from gostore.client.connection import Connection, client_env
+from gostore.client.decommission import retire
+from gostore.client.files import FsHandle
+from gostore.client.io_thread import client_thread
+from gostore.client.objects import DbHandle
+from gostore.client.status.unreachable import any_listens, explain_unreachable, may_be_running, not_running_message
+from gostore.comm import Reply
+from gostore.core.errors import Timeout, Unavailable, Unreachable
+from gostore.core.twins import Runner, SyncTwins, sync_twin
+
+CONNECT_TIMEOUT_S = 10.0
+STATUS_TIMEOUT_S = 2.0
+
+
+class AdminHandle(SyncTwins):
+    """A client handle for inspecting, stopping and removing nodes: ``client.admin``."""
+
+    def __init__(self, runner: Runner, connection: Callable[[], Connection]) -> None:
+        self._runner = runner
+        self._connection = connection
+
+    async def members(self) -> dict[str, dict[str, Any]]:
+        """Return all members as one node sees them: name -> state, address, rest_port, incarnation."""
+        connection = self._connection()
+        status = (await connection.call("admin", "status", repeatable=True)).value
+        connection.learn(status)
+        return dict(status["members"])
+
+    members_sync = sync_twin(members)
+
+    async def status(self, node: str) -> dict[str, Any]:
+        """Return the status report of a node."""
+        return dict((await self._connection().call_node(node, "admin", "status")).value)
+
+    status_sync = sync_twin(status)
+
+    async def statuses(self, timeout_s: float = STATUS_TIMEOUT_S) -> tuple[dict[str, dict[str, Any]], list[str]]:
+        """Query all members. Return the statuses by name, and the names of those that did not reply in time."""
+        connection = self._connection()
+        names = list(connection.members)
+        calls = (connection.endpoint.call(name, "admin", "status", timeout_s=timeout_s) for name in names)
+        answers = dict(zip(names, await asyncio.gather(*calls, return_exceptions=True), strict=True))
+        statuses = {name: dict(answer.value) for name, answer in answers.items() if isinstance(answer, Reply)}
+        return statuses, [name for name in names if name not in statuses]
+
+    statuses_sync = sync_twin(statuses)
+
+    async def statistics(self, node: str) -> dict[str, Any]:
+        """Return a node's metrics since its start, grouped by component."""
+        return dict((await self._connection().call_node(node, "admin", "statistics")).value)
+
+    statistics_sync = sync_twin(statistics)
+
+    async def remove(self, node: str) -> None:
+        """Remove a node permanently: its data move to the other nodes, it exits, and its name can be reused.
+
+        Raises the errors of :func:`gostore.client.decommission.retire`.
+        """
+        await retire(self._connection(), node)
+
+    remove_sync = sync_twin(remove)
+
+    async def stop(self, node: str) -> None:
+        """Shut a node down gracefully."""
+        await self._connection().call_node(node, "admin", "stop")
+
+    stop_sync = sync_twin(stop)
+
+
+class StoreClient(SyncTwins):
+    """A connection to a running cluster, for ``async with`` or ``with``.
+
+    ``fs``: its files (:class:`~gostore.client.files.FsHandle`). ``db``: its objects
+    (:class:`~gostore.client.objects.DbHandle`). ``admin``: its nodes (:class:`AdminHandle`).
+    """
+
+    def __init__(self, target: Target) -> None:
+        self._runner = client_thread()
+        self._target = target
+        self._open: Connection | None = None
+        self.fs = FsHandle(self._runner, self._connected)
+        self.fs.at = target.at
+        self.db = DbHandle(self._runner, self._connected)
+        self.admin = AdminHandle(self._runner, self._connected)
+
+    def _connected(self) -> Connection:
+        if self._open is None:
+            raise Unavailable("this client is not connected; use it inside `async with` or `with`")
+        return self._open
+
+    async def open(self) -> Self:
+        """Connect to the cluster and fetch its list of members.
+
+        Raises :class:`Unreachable` or :class:`Timeout` if no node replies, and :class:`Unauthorized` if the secret, the
+        name of the cluster or the port is wrong.
+        """
+        if self._open is None:
+            target = self._target
+            connection = Connection(
+                client_env(), cluster=target.cluster, secret=target.secret, members=target.members,
+                seeds=target.seeds, host=host_for([*target.members.values(), *target.seeds]),
+            )  # fmt: skip
+            await connection.open()
+            try:
+                await self._find_members(connection)
+            except BaseException:
+                await connection.close()
+                raise
+            self._open = connection
+        return self
+
+    open_sync = sync_twin(open)
+
+    async def _find_members(self, connection: Connection) -> None:
+        target = self._target
+        root = Path(target.at) if target.members else None
+        addresses = [*target.seeds, *target.members.values()]
+        try:
+            # Without a local lock, the nodes may still run on other machines, or the cluster may be starting.
+            if (
+                root is not None
+                and not may_be_running(root)
+                and not await any_listens(addresses)
+                and not may_be_running(root)
+            ):
+                raise Unreachable(not_running_message(root))
+            await connection.refresh(CONNECT_TIMEOUT_S)
+        except Timeout as error:
+            why = await explain_unreachable(addresses)
+            raise Timeout(f"no node of the cluster answers: {why}", definite=True) from error
+
+    async def close(self) -> None:
+        """Close the connection. The cluster keeps running. Calling it again has no effect."""
+        if self._open is not None:
+            connection, self._open = self._open, None
+            await connection.close()
+
+    close_sync = sync_twin(close)
+
+    async def __aenter__(self) -> Self:
+        return await self.open()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def __enter__(self) -> Self:
+        return self.open_sync()
+
+    def __exit__(self, *_: object) -> None:
+        self.close_sync()
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        return self.open().__await__()
+
+    def __repr__(self) -> str:
+        return f"<client of {self._target.cluster!r}>"

@@ -1,0 +1,1 @@
+"""Uploads and downloads the content of files."""

@@ -1,0 +1,80 @@
+"""Batched reads: fetches small files of one directory with one request (:mod:`gostore.services.fs.joint_read`)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from contextlib import aclosing
+from typing import Any, Final, TypeVar
+
+from gostore.client.connection import Connection
+from gostore.client.transfer.batch_write import batch_small_files
+from gostore.client.transfer.bounded_tasks import map_as_completed
+from gostore.client.transfer.upload import Header, stored_path
+
+T = TypeVar("T")
+
+Known = tuple[Header, bytes] | None
+"""The header and content of a file from a batched read, or None if the file must be read individually."""
+
+ODD_NAMES: Final = ("", ".", "..")
+"""Final path components that do not name a directory entry. Paths that end in one are never batched."""
+
+
+async def read_together(connection: Connection, paths: Sequence[str]) -> list[Known]:
+    """Read files of one directory with one request. Return ``(header, content)`` or None for each path.
+
+    None means that the file must be read individually. Raises the same errors as :meth:`Connection.call`.
+    """
+    if len(paths) < 2:
+        return [None] * len(paths)
+    folder = stored_path(paths[0]).rpartition("/")[0] or "/"
+    wanted = [stored_path(path).rpartition("/")[2] for path in paths]
+    reply = await connection.call("fs", "read_together", folder, wanted, repeatable=True)
+    results: list[Known] = []
+    offset = 0
+    for header in reply.value:
+        if header is None:
+            results.append(None)
+            continue
+        end = offset + header["size"]
+        results.append((header, bytes(reply.data[offset:end])))
+        offset = end
+    return results
+
+
+def folder_of(path: Any) -> tuple[str, int] | None:
+    """Return the batching key of a path for :func:`batch_small_files`, ``(directory, 0)``, or None if it cannot be
+    batched.
+
+    The size is given as 0 because it is not known before the read.
+    """
+    if not isinstance(path, str):
+        return None
+    folder, _, name = path.rpartition("/")
+    return None if name in ODD_NAMES else (folder, 0)
+
+
+async def read_each(
+    connection: Callable[[], Connection],
+    items: Iterable[T],
+    file: Callable[[T], tuple[str, int]],
+    use: Callable[[T, Known], Coroutine[Any, Any, None]],
+    in_flight: int,
+) -> None:
+    """Read the items' files in batches, and call ``use`` with each item and its prefetched file.
+
+    ``use`` gets None for a file that it must read itself. ``file`` returns the path and size of an item's file.
+    """
+
+    def folder_and_size(item: T) -> tuple[str, int]:
+        path, size = file(item)
+        return path.rpartition("/")[0], size
+
+    async def work(group: list[T]) -> None:
+        results = await read_together(connection(), [file(item)[0] for item in group])
+        for item, prefetched in zip(group, results, strict=True):
+            await use(item, prefetched)
+
+    async with aclosing(map_as_completed(batch_small_files(items, folder_and_size), work, in_flight)) as done:
+        async for _ in done:
+            pass

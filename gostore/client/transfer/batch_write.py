@@ -1,0 +1,86 @@
+"""Groups small files of one directory into batches, each written with one request and one commit.
+
+:mod:`gostore.services.fs.together` is the node's side.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any, Final, Self, TypeVar
+
+from gostore.client.transfer.local_files import attributes
+from gostore.client.transfer.upload_sources import Content, open_source
+
+T = TypeVar("T")
+
+FILES_MAX: Final = 64
+"""The maximum number of files in a batch. More saves commits; fewer means less to resend if a batch is rejected."""
+
+SIZE_BYTES_MAX: Final = 2 * 1024 * 1024
+"""The maximum total size of the files in one batch."""
+
+SMALL_SIZE_BYTES: Final = 256 * 1024
+"""The size up to which a file is batched. For a larger file, the commit is only a small part of the work."""
+
+
+@dataclass(frozen=True, slots=True)
+class SmallFile:
+    """A small file that is held in memory for a batched write. ``attributes`` may have ``mode`` and ``modified_ns``."""
+
+    path: str
+    data: bytes
+    type: str = ""
+    attributes: dict[str, Any] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, path: str, content: Content) -> Self:
+        """Load content for which :func:`directory_and_size` returns a size. Raises :class:`BadRequest` if it cannot be
+        read.
+        """
+        if isinstance(content, str):
+            return cls(path, content.encode())
+        if isinstance(content, bytes | bytearray | memoryview):
+            return cls(path, bytes(content))
+        with open_source(content) as source:
+            return cls(path, source.read(), attributes=attributes(os.fstat(source.fileno())))
+
+
+def directory_and_size(file: tuple[str, Content]) -> tuple[str, int] | None:
+    """Return the directory and size of a ``(path, content)`` pair, or None if the size is not known in advance."""
+    path, content = file
+    if isinstance(content, os.PathLike):
+        status = os.stat(content) if os.path.isfile(content) else None
+        size = status.st_size if status is not None else None
+    elif isinstance(content, memoryview):
+        size = content.nbytes
+    else:
+        size = len(content) if isinstance(content, bytes | bytearray | str) else None
+    return None if size is None else (path.rpartition("/")[0], size)
+
+
+def batch_small_files(items: Iterable[T], place: Callable[[T], tuple[str, int] | None]) -> Iterator[list[T]]:
+    """Split the items into batches of consecutive small files of one directory, keeping their order.
+
+    ``place`` returns the directory and size of an item, or None if the item cannot be batched.
+    """
+    group: list[T] = []
+    folder, size = "", 0
+    for item in items:
+        where = place(item)
+        if where is None or where[1] > SMALL_SIZE_BYTES:
+            if group:
+                yield group
+                group = []
+            yield [item]
+            continue
+        if group and (where[0] != folder or len(group) == FILES_MAX or size + where[1] > SIZE_BYTES_MAX):
+            yield group
+            group = []
+        if not group:
+            folder, size = where[0], 0
+        group.append(item)
+        size += where[1]
+    if group:
+        yield group

@@ -1,0 +1,369 @@
+"""Helpers for local files and directories, used when copying between a local disk and a cluster.
+
+A local file is replaced atomically: the new content is written to a temporary file (a *draft*) in the same directory,
+which is then renamed over the old file. A failure during the copy therefore leaves the old file intact.
+"""
+
+from __future__ import annotations
+
+import errno
+import itertools
+import json
+import os
+import shutil
+import stat
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any, BinaryIO, Final, NamedTuple
+
+from gostore.client.cluster_file import RECORD
+from gostore.core import modified, names
+from gostore.core.errors import BadRequest
+
+LINK_TYPE: Final = "inode/symlink"
+"""The MIME type under which a symbolic link is stored. The file's content is the link's target."""
+
+OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster and name this directory itself"
+"""The reason that is reported when a recursive copy skips the data directory of a cluster."""
+
+_NODE_FILES: Final = ((b"anchor", b"place"), (b"incarnation", b"wal"))
+"""Pairs of file names that identify a node's data directory. Directories of earlier releases have only the second."""
+
+_TRACES: Final = (*(b"/" + first for first, _ in _NODE_FILES), b"/" + os.fsencode(RECORD))
+"""The files for a quick test: a directory that has none of them is not the data directory of a cluster or node."""
+
+_DRAFTS: Final = itertools.count()
+
+Local = str | bytes | os.PathLike[str]
+
+
+def show(path: Local) -> str:
+    """Return a local path quoted for a message, with unprintable characters escaped."""
+    return ascii(os.fsdecode(path)) if not os.fsdecode(path).isprintable() else repr(os.fsdecode(path))
+
+
+def attributes(status: os.stat_result) -> dict[str, Any]:
+    """Return the attributes of a local file that its header stores: permission bits and modification time."""
+    return {"mode": stat.S_IMODE(status.st_mode) & 0o777, "modified_ns": status.st_mtime_ns}
+
+
+def apply(path: Local, header: dict[str, Any], *, link: bool = False) -> None:
+    """Set the permissions and modification time of a local path from its header, ignoring failures."""
+    # This fails if another user owns the file, the file system lacks these attributes, or the time is out of range.
+    with suppress(OSError, NotImplementedError, OverflowError):
+        if "mode" in header and not link:
+            os.chmod(path, header["mode"])
+        if (modified_ns := modified.unpack(header)) is not None:
+            os.utime(path, ns=(modified_ns, modified_ns), follow_symlinks=not link)
+
+
+def holds_cluster(path: Local) -> bool:
+    """Return whether a directory is the data directory of a cluster or of a single node.
+
+    Copies skip such directories, because replacing the files of a running node loses acknowledged data.
+    """
+    root = os.fsencode(path)
+    if not os.path.isdir(root) or all(map(_is_missing, [root + trace for trace in _TRACES])):
+        return False
+    if any(all(os.path.lexists(os.path.join(root, name)) for name in pair) for pair in _NODE_FILES):
+        return True
+    try:
+        with open(os.path.join(root, os.fsencode(RECORD)), "rb") as file:
+            record = json.load(file)
+    except FileNotFoundError:
+        return False
+    except (OSError, ValueError):  # An unreadable or damaged file may still be a cluster's.
+        return True
+    # Other programs also use the name cluster.json, so check the content.
+    return isinstance(record, dict) and {"secret", "nodes"} <= record.keys()
+
+
+def _is_missing(path: bytes) -> bool:
+    """Return whether the path certainly does not exist. Any other error, such as a denied permission, gives False."""
+    try:
+        os.lstat(path)
+    except FileNotFoundError:
+        return True
+    except OSError:
+        pass
+    return False
+
+
+def may_write_cluster_data(root: Local) -> bool:
+    """Return whether a download into ``root`` may write into the data directories of a cluster.
+
+    It may only if ``root`` itself is such a directory: the user has then named it in order to restore it. Raises
+    :class:`BadRequest` if that cluster is running.
+    """
+    if not holds_cluster(root):
+        return False
+    import fcntl  # absent on Windows, where no cluster runs
+
+    try:
+        lock = os.open(os.path.join(os.fsencode(root), b"lock"), os.O_RDONLY | os.O_CLOEXEC)
+    except OSError:
+        return True
+    try:
+        fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        raise BadRequest(f"{show(root)} holds the data of a running cluster; stop that first") from None
+    finally:
+        os.close(lock)
+    return True
+
+
+@contextmanager
+def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[BinaryIO]:
+    """Yield a temporary file that atomically replaces ``path`` if the block ends without an error.
+
+    ``header``: the attributes to set; see :func:`apply`. ``follow``: if ``path`` is a symbolic link, replace its target
+    instead of the link; and write directly to a device or pipe (see :func:`is_stream`), which is otherwise rejected.
+    Raises :class:`BadRequest`, with the path in its message.
+    """
+    encoded, header = os.fsencode(path), header or {}
+    try:
+        existing = _status(encoded, follow=follow)
+        if existing is not None and stat.S_ISDIR(existing.st_mode):
+            raise BadRequest(f"{show(path)} cannot be written: it is a directory")
+        if existing is not None and not stat.S_ISREG(existing.st_mode):
+            if not follow:
+                raise BadRequest(f"{show(path)} cannot be written: it is not a regular file")
+            with open(encoded, "wb") as out:  # Do not resolve the path: the pipe behind /dev/stdout has no real path.
+                yield out
+            return
+        target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
+        folder = os.path.dirname(target)
+        os.makedirs(folder, exist_ok=True)
+        draft = _draft(folder, must=existing is None)
+    except BrokenPipeError:  # The reader has closed the pipe.
+        raise
+    except OSError as error:
+        raise _unwritable(path, error) from None
+    if draft is None:  # The file is writable, but its directory is not.
+        with tempfile.TemporaryFile() as spool:
+            yield spool
+            try:
+                _overwrite(target, spool, header)
+            except OSError as error:
+                raise _unwritable(path, error) from None
+        return
+    try:
+        with draft:
+            yield draft
+        if existing is not None:
+            os.chmod(draft.name, stat.S_IMODE(existing.st_mode))
+        apply(draft.name, header)
+        try:
+            os.replace(draft.name, target)
+        except OSError as error:
+            if error.errno != errno.EBUSY:
+                raise
+            # The file is a mount point, as in a container, so it cannot be renamed over.
+            with open(draft.name, "rb") as complete:
+                _overwrite(target, complete, header)
+    except OSError as error:
+        raise _unwritable(path, error) from None
+    finally:
+        with suppress(OSError):
+            os.unlink(draft.name)
+
+
+def _status(path: bytes, *, follow: bool) -> os.stat_result | None:
+    """Return the path's ``stat`` result, or None if it is missing or a link to be replaced. Raises ``OSError``."""
+    try:
+        status = os.stat(path, follow_symlinks=follow)
+    except FileNotFoundError:
+        return None
+    return None if stat.S_ISLNK(status.st_mode) else status
+
+
+def is_stream(path: Local) -> bool:
+    """Return whether the path is a pipe or device, to which :func:`atomic_replace` writes directly and irrevocably."""
+    return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
+
+
+def _overwrite(target: bytes, content: BinaryIO, header: dict[str, Any]) -> None:
+    content.seek(0)
+    with open(target, "wb") as out:
+        shutil.copyfileobj(content, out)
+    apply(target, header)
+
+
+def _draft(folder: bytes, *, must: bool) -> BinaryIO | None:
+    """Create and open a temporary file in ``folder``, with the default permissions for new files.
+
+    If the directory is not writable, return None, or raise ``PermissionError`` if ``must`` is set.
+    """
+    while True:
+        try:
+            return open(draft_name(folder), "xb")
+        except FileExistsError:
+            continue
+        except PermissionError:
+            if must:
+                raise
+            return None
+
+
+def draft_name(folder: bytes) -> bytes:
+    """Return an unused path for a temporary file in ``folder``.
+
+    Leftovers of killed processes are skipped, because in a container every run may get the same process id.
+    """
+    while True:
+        name = os.path.join(folder, b".gostore-%d-%d.part" % (os.getpid(), next(_DRAFTS)))
+        if not os.path.lexists(name):
+            return name
+
+
+def _unwritable(path: Local, error: OSError) -> BadRequest:
+    return BadRequest(f"{show(path)} cannot be written: {error.strerror or error}")
+
+
+@contextmanager
+def set_aside(path: bytes) -> Iterator[None]:
+    """Move the file or directory at ``path`` aside while the block creates its replacement.
+
+    The old entry is deleted if the block has created ``path``, and restored otherwise. Raises ``OSError``.
+    """
+    aside = draft_name(os.path.dirname(path))
+    os.rename(path, aside)
+    try:
+        yield
+    finally:
+        if os.path.lexists(path):
+            remove(aside)
+        else:
+            os.rename(aside, path)
+
+
+@contextmanager
+def temporarily_writable() -> Iterator[Callable[[bytes], None]]:
+    """Yield a function that makes a read-only directory of the user writable. The modes are restored on exit."""
+    modes: dict[bytes, int] = {}
+
+    def unlock(folder: bytes) -> None:
+        with suppress(OSError):
+            if not _open_to_user(folder):
+                mode = stat.S_IMODE(os.stat(folder).st_mode)
+                os.chmod(folder, mode | stat.S_IRWXU)
+                modes[folder] = mode
+
+    try:
+        yield unlock
+    finally:
+        for folder, mode in modes.items():
+            with suppress(OSError):  # The directory may have been deleted.
+                os.chmod(folder, mode)
+
+
+def _open_to_user(folder: bytes) -> bool:
+    return os.access(folder, os.W_OK | os.X_OK)
+
+
+def remove(path: bytes) -> None:
+    """Delete a file, a link or a directory tree, even if it has read-only directories. Raises ``OSError``."""
+    if os.path.isdir(path) and not os.path.islink(path):
+        for folder, _, _ in os.walk(path):
+            if not _open_to_user(folder):
+                os.chmod(folder, stat.S_IRWXU)
+        shutil.rmtree(path)
+    else:
+        os.unlink(path)
+
+
+def make_link(path: bytes, target: bytes, header: dict[str, Any]) -> None:
+    """Create a symbolic link, atomically replacing an existing file or link. Raises ``OSError``."""
+    if os.path.islink(path) and os.readlink(path) == target:
+        apply(path, header, link=True)
+        return
+    draft = draft_name(os.path.dirname(path))
+    os.symlink(target, draft)
+    apply(draft, header, link=True)
+    try:
+        os.replace(draft, path)
+    except OSError:
+        os.unlink(draft)
+        raise
+
+
+class Entry(NamedTuple):
+    """An entry found by scanning a local directory tree.
+
+    ``path`` is the relative path as the cluster stores it, and ``local`` the path on the local disk. ``kind`` is
+    ``dir``, ``file`` or ``link``.
+    """
+
+    path: str
+    local: bytes
+    kind: str
+    status: os.stat_result
+
+
+@dataclass(slots=True)
+class SkippedEntries:
+    """Collects the entries that a copy had to skip.
+
+    ``listed`` holds a ``[name, reason]`` pair for each. ``tell`` is called with a one-line warning for each.
+    """
+
+    tell: Callable[[str], None]
+    listed: list[list[str]] = field(default_factory=list)
+    unread: dict[str, None] = field(default_factory=dict)
+    """The relative paths that :func:`scan` could not read, so that their content is unknown. ``""`` is the root."""
+    kept: dict[str, None] = field(default_factory=dict)
+    """The relative paths of cluster directories, pipes and devices. Nothing at or below them is ever replaced."""
+
+    def add(self, name: Local, why: str) -> None:
+        self.listed.append([show(name)[1:-1], why])
+        self.tell(f"not copied: {show(name)}: {why}")
+
+    def to_figures(self) -> dict[str, Any]:
+        return {"skipped": self.listed} if self.listed else {}
+
+
+def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
+    """Yield all entries below a local directory, sorted by name and with each directory before its content.
+
+    Symbolic links are not followed. The data directory of a cluster is skipped, unless the user named it as ``root``.
+    """
+    stack = [(os.fsencode(root), "")]
+    root_is_cluster = holds_cluster(root)
+    while stack:
+        folder, base = stack.pop()
+        try:
+            with os.scandir(folder) as iterator:
+                items = sorted(iterator, key=lambda item: item.name)
+        except OSError as error:
+            skipped.add(folder, f"it cannot be read: {error.strerror}")
+            skipped.unread[base.rstrip("/")] = None
+            continue
+        subdirectories = []
+        for item in items:
+            path = f"{base}{names.from_local(item.name)}"
+            try:
+                status = item.stat(follow_symlinks=False)
+            except OSError as error:
+                skipped.add(item.path, f"it cannot be read: {error.strerror}")
+                skipped.unread[path] = None
+                continue
+            kind = _KINDS.get(status.st_mode & _KIND)
+            if kind is None:
+                skipped.add(item.path, "it is not a regular file, a directory or a symbolic link")
+                skipped.kept[path] = None
+                continue
+            if kind != "file" and not root_is_cluster and holds_cluster(item.path):
+                skipped.kept[path] = skipped.unread[path] = None
+                if kind == "dir":
+                    skipped.add(item.path, OF_A_CLUSTER)
+                    continue
+            yield Entry(path, item.path, kind, status)
+            if kind == "dir":
+                subdirectories.append((item.path, f"{path}/"))
+        stack += reversed(subdirectories)
+
+
+_KIND: Final = stat.S_IFMT(0o177_777)
+_KINDS: Final = {stat.S_IFDIR: "dir", stat.S_IFREG: "file", stat.S_IFLNK: "link"}

@@ -1,0 +1,229 @@
+"""Uploads file content to the cluster: in one request, streamed in blocks, or batched with other small files.
+
+Each write has a unique request id, so a client can retry it at other nodes and it still takes effect at most once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, BinaryIO, Final
+
+from gostore.client.connection import BACKOFF_S, PATIENCE_S, TIMEOUT_S, Connection
+from gostore.client.transfer.batch_write import SmallFile
+from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES, read_piece
+from gostore.core import modified, names
+from gostore.core.errors import (
+    Forgotten,
+    GoStoreError,
+    NotFound,
+    Timeout,
+    Unavailable,
+    Unreachable,
+)
+from gostore.core.keyvalue import RequestId
+
+UPLOAD_ATTEMPTS_MAX: Final = 4
+"""The maximum number of nodes at which an upload is attempted, when nodes fail during it."""
+
+LOGS_MAX: Final = 4096
+"""The maximum number of directories for which a client caches the log that commits their writes."""
+
+Header = dict[str, Any]
+"""The metadata of a file or directory: ``path``, ``name``, ``type``, ``size``, ``version``, ..."""
+
+
+def stored_path(path: str) -> str:
+    """Return a path in the escaped form in which the cluster stores it. See :mod:`gostore.core.names`."""
+    return names.from_text(path) if isinstance(path, str) else path
+
+
+def write_options(**given: Any) -> dict[str, Any]:
+    """Return the write options in the form that the remote functions take, omitting those that are None or empty."""
+    if modified.NEAR in given:
+        given |= modified.pack(given.pop(modified.NEAR))
+    return {name: value for name, value in given.items() if value is not None and value != ""}
+
+
+@dataclass(frozen=True, slots=True)
+class _FileWrite:
+    """The arguments of one write request.
+
+    ``place`` is ``[offset, truncate]`` for a partial write, or None to replace the whole file.
+    """
+
+    path: str
+    type: str
+    options: dict[str, Any]
+    place: list[Any] | None
+    request: list[Any]
+
+    def args(self) -> list[Any]:
+        return [self.path, self.type, self.options, self.place, self.request]
+
+
+class FileWriter:
+    """Uploads the content of files to the cluster, failing over between nodes."""
+
+    def __init__(self, connection: Callable[[], Connection]) -> None:
+        self._connection = connection
+        self._logs: OrderedDict[str, int] = OrderedDict()
+        """The log that commits the writes in each directory, where a node has named another than the path implies."""
+
+    def _wire_request(self, request: RequestId, path: str) -> list[Any]:
+        """Return a request id in wire format, tagged with the log that decides the request in all its attempts."""
+        client, number, settled_below = request
+        return [f"{client}@{self._logs.get(path.rpartition('/')[0], '')}", number, settled_below]
+
+    def _learn(self, path: str, reply: dict[str, Any]) -> None:
+        """Cache a reply's hint about the log that commits writes in the file's directory most cheaply."""
+        log = reply.pop("log", None)
+        if log is not None:
+            self._logs[path.rpartition("/")[0]] = log
+            if len(self._logs) > LOGS_MAX:
+                self._logs.popitem(last=False)
+
+    async def write(
+        self, path: str, source: BinaryIO, type_: str, options: dict[str, Any], place: list[Any] | None, via: str | None
+    ) -> Header:
+        """Write a whole file, or the part given by ``place`` (``[offset, truncate]``), and return the new header.
+
+        Small content is sent in one request, and larger content is streamed. The write has a unique request id, so it
+        takes effect at most once even if it is retried at other nodes.
+        """
+        first = await read_piece(source)
+        rest = await read_piece(source, 1) if len(first) == PIECE_SIZE_BYTES else b""
+        connection = self._connection()
+        request = connection.file_requests.new()
+        write = _FileWrite(path, type_, options, place, self._wire_request(request, path))
+        try:
+            if rest:
+                return await self._upload(connection, write, source, first + rest, via)
+            return await self._store(connection, write, first, via)
+        finally:
+            connection.file_requests.settle(request)
+
+    async def write_together(self, files: Sequence[SmallFile]) -> bool:
+        """Write small files of one directory in one batch. Return False if none was written; write them singly then.
+
+        Like a streamed upload, the request waits as long as its node replies to pings, and then fails over to another.
+        """
+        connection = self._connection()
+        request = connection.file_requests.new()
+        path = stored_path(files[0].path)
+        described = [
+            [stored_path(file.path), file.type, write_options(**file.attributes), len(file.data)] for file in files
+        ]
+        data = b"".join(file.data for file in files)
+        request_id = self._wire_request(request, path)
+        indefinite_error: GoStoreError | None = None
+        try:
+            for _ in range(UPLOAD_ATTEMPTS_MAX):
+                node = connection.pick()
+                ask = partial(connection.call_alive, node, "fs", "store_together", what=f"{files[0].path} and others")
+                try:
+                    async with connection.window.turn():
+                        result = (await ask(described, request_id, indefinite_error is not None, data=data)).value
+                        if isinstance(result, dict):
+                            self._learn(path, result)
+                        return result is not False
+                except (Timeout, Forgotten, Unreachable, Unavailable) as error:
+                    indefinite_error = indefinite_error if error.definite else error
+                    connection.shun(node)
+            if indefinite_error is not None:
+                raise indefinite_error
+            return False
+        finally:
+            connection.file_requests.settle(request)
+
+    async def _store(self, connection: Connection, write: _FileWrite, data: bytes, via: str | None) -> Header:
+        reply = await connection.call(
+            "fs", "store", *write.args(), data=data, via=via, repeatable=True, tells_repeats=True, alive=write.path
+        )
+        header = dict(reply.value)
+        self._learn(write.path, header)
+        return header
+
+    async def _upload(
+        self, connection: Connection, write: _FileWrite, source: BinaryIO, read: bytes, via: str | None
+    ) -> Header:
+        """Stream the content to one node and commit it. If that node fails, restart the upload at another."""
+        start = source.tell() - len(read) if source.seekable() else -1
+        indefinite_error: GoStoreError | None = None
+        for attempt in range(1, UPLOAD_ATTEMPTS_MAX + 1):
+            last = attempt == UPLOAD_ATTEMPTS_MAX or start < 0
+            node, upload = await self._begin(connection, write, via, repeated=indefinite_error is not None)
+            try:
+                await self._send_pieces(connection, node, upload, source, read, write.path)
+            except (Timeout, Forgotten, Unreachable, Unavailable, NotFound) as error:
+                if last:
+                    if indefinite_error is not None:
+                        raise indefinite_error from error
+                    raise Unavailable(f"{write.path} was not written: {error.message}") from error
+                connection.shun(node)
+            else:
+                try:
+                    return dict((await connection.call_alive(node, "fs", "commit", upload, what=write.path)).value)
+                except (Timeout, Forgotten, Unreachable, Unavailable) as error:
+                    if last:
+                        raise
+                    if not error.definite:
+                        indefinite_error = error
+                        connection.shun(node)
+            source.seek(start)
+            read = b""
+        raise AssertionError("UPLOAD_ATTEMPTS_MAX is at least 1")
+
+    async def _begin(
+        self, connection: Connection, write: _FileWrite, via: str | None, *, repeated: bool
+    ) -> tuple[str, str]:
+        """Open an upload at some node, and return that node and the upload's id.
+
+        No content has been sent yet, so any node will do. If a node has too many uploads, the call backs off and
+        retries.
+        """
+        loop = asyncio.get_running_loop()
+        deadline_s, pause_s, attempt = loop.time() + TIMEOUT_S, BACKOFF_S[0], 0
+        while True:
+            node = via or connection.pick()
+            patience_s = None if via or attempt == UPLOAD_ATTEMPTS_MAX else PATIENCE_S
+            ask = partial(connection.call_node, node, "fs", patience_s=patience_s, repeatable=True)
+            try:
+                return node, (await ask("receive", *write.args(), repeated)).value
+            except (Timeout, Forgotten, Unreachable, Unavailable) as error:
+                busy = isinstance(error, Unavailable) and error.definite
+                attempt += not busy
+                if attempt == UPLOAD_ATTEMPTS_MAX or loop.time() + pause_s >= deadline_s:
+                    raise Unavailable(f"{write.path} was not written: {error.message}") from error
+                connection.shun(node)
+                if busy:
+                    await asyncio.sleep(pause_s * connection.env.rng.uniform(0.5, 1.0))
+                    pause_s = min(2 * pause_s, BACKOFF_S[1])
+
+    async def _send_pieces(
+        self, connection: Connection, node: str, upload: str, source: BinaryIO, read: bytes, path: str
+    ) -> None:
+        size = 0
+
+        async def add(piece: bytes = b"") -> None:
+            """Send the next block. An empty block only keeps the upload alive."""
+            nonlocal size
+            size = (await connection.call_alive(node, "fs", "append", upload, size, what=path, data=piece)).value
+
+        try:
+            piece = read or await read_piece(source)
+            while piece:
+                await add(piece)
+                # Do not read again after a short block: a terminal would need a second end-of-file.
+                piece = await read_piece(source, idle=add) if len(piece) >= PIECE_SIZE_BYTES else b""
+        except (Timeout, Unreachable):
+            raise  # The node aborts the upload when its lease expires.
+        except BaseException:
+            try:
+                await asyncio.shield(connection.call_node(node, "fs", "abort", upload, timeout_s=1.0))
+            except GoStoreError:
+                pass  # The node aborts the upload anyway when its lease expires.
+            raise

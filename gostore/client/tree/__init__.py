@@ -1,0 +1,1 @@
+"""Lists, copies and synchronizes whole directory trees."""

@@ -1,0 +1,321 @@
+"""Copies whole directory trees from a local disk into the cluster and back.
+
+A round trip preserves empty directories, symbolic links, permissions, modification times, and names with arbitrary
+bytes. Entries that cannot be copied are reported and skipped, and the rest is still copied.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable, Iterable
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.client.transfer.batch_read import Known, read_each
+from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES, SmallFile, batch_small_files
+from gostore.client.transfer.bounded_tasks import map_as_completed
+from gostore.client.transfer.local_files import (
+    LINK_TYPE,
+    OF_A_CLUSTER,
+    Entry,
+    Local,
+    SkippedEntries,
+    apply,
+    atomic_replace,
+    attributes,
+    holds_cluster,
+    is_stream,
+    make_link,
+    may_write_cluster_data,
+    scan,
+    temporarily_writable,
+)
+from gostore.client.transfer.upload import write_options
+from gostore.client.tree.listing import ListedEntry, list_tree
+from gostore.client.tree.mkdirs import mkdir_in_batches
+from gostore.client.tree.name_collisions import find_unstorable_names
+from gostore.core import names
+from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
+
+if TYPE_CHECKING:
+    from gostore.client.files import FsHandle
+
+Progress = Callable[[int], None]
+"""A progress callback, which gets the number of bytes copied since its last call."""
+
+log = logging.getLogger("gostore.files")
+
+GET_ATTEMPTS_MAX: Final = 4
+"""The maximum number of attempts to read a file that keeps being overwritten during the read."""
+
+OF_THIS_FILE: Final = (AlreadyExists, BadRequest, IsADirectory, NotADirectory, TooLarge)
+"""The errors that affect only one file of a tree, so that the file is skipped and the copy continues."""
+
+GONE: Final = (NotFound, NotADirectory)
+"""The errors that mean that a listed entry has since been deleted, or a parent directory replaced by a file."""
+
+CHANGED: Final = (*GONE, Conflict, IsADirectory)
+"""The errors that mean that a listed file has since been deleted or replaced, or is rewritten faster than it is read.
+"""
+
+
+async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, progress: Progress) -> dict[str, Any]:
+    """Upload a local directory tree to ``path`` in the cluster. See :meth:`FsHandle.put_tree`."""
+    if not os.path.isdir(source):
+        raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
+    await fs.mkdir(path)
+    base = names.from_text(path).rstrip("/")
+    skipped = SkippedEntries(log.warning)
+    entries = list(scan(source, skipped))
+    await make_directories(fs, base, [entry for entry in entries if entry.kind == "dir"], skipped, in_flight=in_flight)
+    others = [entry for entry in entries if entry.kind != "dir"]
+    stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
+    return {"files": stored.files, "bytes": stored.size_bytes, **skipped.to_figures()}
+
+
+@dataclass(slots=True)
+class UploadTotals:
+    """The numbers of files, links and bytes that an upload has stored in the cluster."""
+
+    files: int = 0
+    links: int = 0
+    size_bytes: int = 0
+    """The total size of the stored files, without links."""
+
+
+async def store_files(
+    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int, progress: Progress
+) -> UploadTotals:
+    """Upload local files and symbolic links below ``base``. Their directories must already exist in the cluster."""
+    stored = UploadTotals()
+
+    async def store_group(group: list[Entry]) -> None:
+        small = _read_small(base, group) if len(group) > 1 else None
+        if small is None or not await fs._writer.write_together(small):
+            for entry in group:
+                await store(entry)
+            return
+        for file in small:
+            if file.type == LINK_TYPE:
+                stored.links += 1
+                continue
+            stored.files += 1
+            stored.size_bytes += len(file.data)
+            progress(len(file.data))
+
+    async def store(entry: Entry) -> None:
+        where = f"{base}/{entry.path}"
+        try:
+            if entry.kind == "link":
+                await fs.write(where, os.readlink(entry.local), type=LINK_TYPE, modified_ns=entry.status.st_mtime_ns)
+                stored.links += 1
+                return
+            with open(entry.local, "rb") as content:
+                # Use the attributes of the open file, not those from the scan: a later sync relies on the time.
+                written = await fs.write(where, content, **attributes(os.fstat(content.fileno())))
+        except OF_THIS_FILE as error:
+            skipped.add(entry.local, error.message)
+        except OSError as error:
+            skipped.add(entry.local, f"it cannot be read: {error.strerror}")
+        else:
+            stored.files += 1
+            stored.size_bytes += written["size"]
+            progress(written["size"])
+
+    def folder_and_size(entry: Entry) -> tuple[str, int]:
+        return entry.path.rpartition("/")[0], entry.status.st_size
+
+    async with aclosing(map_as_completed(batch_small_files(entries, folder_and_size), store_group, in_flight)) as done:
+        async for _ in done:
+            pass
+    return stored
+
+
+def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
+    """Read small local files and links into memory for a batched write.
+
+    Returns None if one is unreadable or has grown too large. The caller then stores each individually, which reports
+    the exact error.
+    """
+    files: list[SmallFile] = []
+    try:
+        for entry in entries:
+            where = f"{base}/{entry.path}"
+            if entry.kind == "link":
+                link_attributes = {"modified_ns": entry.status.st_mtime_ns}
+                files.append(SmallFile(where, os.readlink(entry.local), LINK_TYPE, link_attributes))
+                continue
+            with open(entry.local, "rb") as content:
+                status = os.fstat(content.fileno())
+                data = content.read(SMALL_SIZE_BYTES + 1)
+            if len(data) > SMALL_SIZE_BYTES:
+                return None
+            files.append(SmallFile(where, data, attributes=attributes(status)))
+    except OSError:
+        return None
+    return files
+
+
+async def make_directories(
+    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int
+) -> None:
+    """Create the counterparts of local directories below ``base`` in the cluster.
+
+    They are created in batches. Any that a batch could not create are then created individually, level by level.
+    """
+    wanted = {f"{base}/{entry.path}": entry for entry in entries}
+    folders = {path: write_options(**attributes(entry.status)) for path, entry in wanted.items()}
+    levels: dict[int, list[str]] = {}
+    for path in await mkdir_in_batches(fs._connection(), folders):
+        levels.setdefault(path.count("/"), []).append(path)
+
+    async def make(path: str) -> None:
+        entry = wanted[path]
+        try:
+            await fs.mkdir(path, **attributes(entry.status))
+        except OF_THIS_FILE as error:
+            skipped.add(entry.local, error.message)
+
+    for _, level in sorted(levels.items()):
+        async with aclosing(map_as_completed(level, make, in_flight)) as done:
+            async for _ in done:
+                pass
+
+
+async def get_tree(fs: FsHandle, path: str, target: Local, *, in_flight: int, progress: Progress) -> dict[str, Any]:
+    """Download the directory tree at ``path`` into a local directory. See :meth:`FsHandle.get_tree`."""
+    skipped = SkippedEntries(log.warning)
+    folders: list[tuple[bytes, dict[str, Any]]] = []
+    with temporarily_writable() as unlock:
+        total = await _get_tree(fs, names.from_text(path), target, folders, skipped, unlock, in_flight, progress)
+    for local, header in reversed(folders):  # Do this last, as the restored mode may make a directory read-only.
+        apply(local, header)
+    return {**total, **skipped.to_figures()}
+
+
+async def _get_tree(
+    fs: FsHandle,
+    top: str,
+    target: Local,
+    folders: list[tuple[bytes, dict[str, Any]]],
+    skipped: SkippedEntries,
+    unlock: Callable[[bytes], None],
+    in_flight: int,
+    progress: Progress,
+) -> dict[str, Any]:
+    """Download a tree, but defer the permissions and times of its directories by appending them to ``folders``."""
+    files: list[tuple[str, bytes, ListedEntry]] = []
+    root = os.fsencode(target)
+    into_cluster = may_write_cluster_data(root)
+    stack = [(top, root, await fs.header(top))]
+    listed = await list_tree(fs, top)
+    while stack:
+        folder, local, header = stack.pop()
+        entries = listed.get(folder)
+        if entries is None:  # The directory was removed during the listing.
+            continue
+        if not make_folder(local, skipped, top=local == root, whole=into_cluster):
+            continue
+        unlock(local)
+        folders.append((local, header))
+        impossible = find_unstorable_names(local, [entry.name for entry in entries])
+        for entry in entries:
+            child = f"{folder.rstrip('/')}/{entry.name}"
+            copy = os.path.join(local, names.to_local(entry.name))
+            if why := impossible.get(entry.name):
+                skipped.add(child, why)
+            elif entry.kind == "dir":
+                stack.append((child, copy, entry.attributes()))
+            else:
+                files.append((child, copy, entry))
+    total = {"files": 0, "bytes": 0}
+
+    async def fetch(file: tuple[str, bytes, ListedEntry], known: Known) -> None:
+        child, local, entry = file
+        try:
+            if os.path.isdir(local) and (not os.path.islink(local) or (not into_cluster and holds_cluster(local))):
+                skipped.add(local, "a local directory has this name")
+                return
+            if entry.kind == "link":
+                make_link(local, await fs.read(child) if known is None else known[1], entry.attributes())
+                return
+            # If a local link has the file's name, replace the link and leave its target alone.
+            size = await get_file(fs, child, local, progress=progress, follow=False, known=known)
+        except CHANGED as error:
+            skipped.add(child, error.message)
+        except BadRequest as error:
+            skipped.add(local, error.message)
+        except OSError as error:
+            skipped.add(local, f"it cannot be written: {error.strerror}")
+        else:
+            total["files"] += 1
+            total["bytes"] += size
+
+    # Create links last, so that nothing is written through one.
+    for link in (False, True):
+        selected = [file for file in files if (file[2].kind == "link") is link]
+        await read_each(fs._connection, selected, lambda file: (file[0], file[2].size), fetch, in_flight)
+    return total
+
+
+def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool) -> bool:
+    """Create a local directory for a download. Return False, and record the reason, if it must be skipped.
+
+    ``top``: this is the directory that the user named; it may be a symbolic link, and a failure raises
+    :class:`BadRequest`. ``whole``: also allow the data directory of a cluster.
+    """
+    try:
+        if os.path.islink(local) and not top:
+            skipped.add(local, "a symbolic link is in the place of a directory")
+            return False
+        if not top and not whole and holds_cluster(local):
+            skipped.add(local, OF_A_CLUSTER)
+            return False
+        os.makedirs(local, exist_ok=True)
+    except OSError as error:
+        if top:
+            raise BadRequest(f"{os.fsdecode(local)!r} cannot be written: {error.strerror}") from None
+        skipped.add(local, f"it cannot be created: {error.strerror}")
+        return False
+    return True
+
+
+async def get_file(
+    fs: FsHandle, path: str, target: Local, *, progress: Progress, follow: bool = True, known: Known = None
+) -> int:
+    """Download one file and return its size (see :meth:`FsHandle.get`). ``known``: its prefetched header and data."""
+    if known is not None:
+        header, data = known
+        with atomic_replace(target, header, follow=follow) as out:
+            out.write(data)
+        progress(len(data))
+        return len(data)
+    for attempt in range(1, GET_ATTEMPTS_MAX + 1):
+        try:
+            return await _get_file(fs, path, target, progress, follow)
+        except Conflict:  # The file was overwritten during the read.
+            if attempt == GET_ATTEMPTS_MAX or is_stream(target):  # A stream cannot be rewound for a retry.
+                raise
+    raise AssertionError("GET_ATTEMPTS_MAX is at least 1")
+
+
+async def _get_file(fs: FsHandle, path: str, target: Local, progress: Progress, follow: bool) -> int:
+    async with aclosing(fs._pieces(path)) as pieces:
+        header, piece = await anext(pieces)  # Fail before any local file is touched.
+        with atomic_replace(target, header, follow=follow) as out:
+            size = out.write(piece)
+            progress(size)
+            async for _, piece in pieces:
+                size += out.write(piece)
+                progress(len(piece))
+    return size
+
+
+def directory_target(path: str, target: Local) -> bytes:
+    """Return the local path for a download of ``path``: ``target``, or a file in it if it denotes a directory."""
+    local = os.fsencode(target)
+    if os.path.basename(local) in (b"", b".", b"..") or os.path.isdir(local):
+        return os.path.join(local, names.to_local(path.rstrip("/").rpartition("/")[2]))
+    return local
