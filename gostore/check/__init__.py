@@ -1,14 +1,13 @@
 """Checkers for recorded runs: linearizability, serializability, delivery order and invariants.
 
-:mod:`gostore.check.answer` provides the entry point ``gs.check``. :mod:`gostore.check.history` records the operations
+:mod:`gostore.check.api` provides the entry point ``gs.check``. :mod:`gostore.check.history` records the operations
 of clients, :mod:`gostore.check.models` has the sequential specifications they are checked against, and
-:mod:`gostore.check.formats` reads history files, including those of Jepsen.
+:mod:`gostore.check.io.formats` reads history files, including those of Jepsen.
 """
 
 from __future__ import annotations
 
-from gostore.check.answer import Answer, check, judge
-from gostore.check.formats import FORMATS, read_history
+from gostore.check.api import Answer, check, judge
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.invariants import (
     Invariant,
@@ -20,11 +19,12 @@ from gostore.check.invariants import (
     standard_invariants,
     unequal_replicas,
 )
-from gostore.check.linearizability import Linearizability, Verdict, check_linearizable
+from gostore.check.io.formats import FORMATS, read_history
+from gostore.check.linearizability.checker import Linearizability, Verdict, check_linearizable
 from gostore.check.models import REFUSED
-from gostore.check.serializability import Serializability, Serializable, check_serializable
-from gostore.check.transactions import MODEL as TRANSACTIONS
-from gostore.check.transactions import Access, Transaction
+from gostore.check.txn.checker import Serializability, Serializable, check_serializable
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.check.txn.transactions import Access, Transaction
 from gostore.lazy import callable_package
 
 __all__ = [

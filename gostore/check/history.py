@@ -20,7 +20,7 @@ return::
 
 ``type`` is ``invoke``, ``ok``, ``fail`` or ``info``. ``id`` numbers the invocations from 0. ``key``, ``argument``,
 ``result``, ``error`` and ``time_s`` are optional and default to null. ``model`` defines the meaning of the operations:
-it is a name in :data:`gostore.check.models.MODELS`, or ``transactions`` (:mod:`gostore.check.transactions`).
+it is a name in :data:`gostore.check.models.MODELS`, or ``transactions`` (:mod:`gostore.check.txn.transactions`).
 """
 
 from __future__ import annotations

@@ -288,7 +288,9 @@ class StoredObject(BuiltinModel):
 
 
 MODELS: Final[dict[str, Model]] = {model.name: model for model in (Register(), KeyValueText(), StoredObject())}
-"""All built-in models by name. :mod:`gostore.check.objects` adds lock, queue, set, log, counter and registers."""
+"""All built-in models by name. :mod:`gostore.check.builtin_models` adds lock, queue, set, log, counter and
+registers.
+"""
 
 
 def model_named(name: str) -> Model:

@@ -79,9 +79,9 @@ def check(
     the result is unknown, for example because the search reached its limit.
     """
     from gostore.check import judge, read_history
-    from gostore.check.initial import FROM_HISTORY
-    from gostore.check.own import CustomModel
-    from gostore.check.requests import MODEL, as_model
+    from gostore.check.custom_model import CustomModel
+    from gostore.check.initial_value import FROM_HISTORY
+    from gostore.check.request_mapping import MODEL, as_model
 
     begin = time.perf_counter()
     custom_model = CustomModel(_class(model)) if model is not None and ".py:" in model else None

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from gostore.check.answer import check as judged_history
-from gostore.check.own import CustomModel, is_custom_model
+from gostore.check.api import check as judged_history
+from gostore.check.custom_model import CustomModel, is_custom_model
 from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import ConfigError, PolicyError
 from gostore.explore.counterexample_token import (

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from random import Random
 from typing import Any, Final
 
-from gostore.check.answer import check as judge
+from gostore.check.api import check as judge
 from gostore.core.errors import GoStoreError
 from gostore.explore.model.monitors import Delivered
 from gostore.lab.checks import Wrong

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from gostore.check.answer import check as check_run
+from gostore.check.api import check as check_run
 from gostore.check.deliveries import CHECKS
 from gostore.check.history import History, Operation
-from gostore.check.requests import MODEL
+from gostore.check.request_mapping import MODEL
 from gostore.core.events import Event
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.model.clients import REQUESTS_MAX

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.check.answer import invariant_violation
+from gostore.check.api import invariant_violation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.twins import sync_twin

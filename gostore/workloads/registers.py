@@ -11,7 +11,7 @@ import random
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from gostore.check.answer import check
+from gostore.check.api import check
 from gostore.check.history import History
 from gostore.core.errors import BadRequest
 from gostore.workloads.requests import ANY, Request

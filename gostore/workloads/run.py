@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from gostore.check.answer import MultilineText
+from gostore.check.api import MultilineText
 from gostore.check.history import History, Outcome
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds

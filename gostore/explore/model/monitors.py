@@ -14,13 +14,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
+from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import CHECKS, by_node
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.initial import EMPTY, ValueReportingModel, with_initial_value
+from gostore.check.initial_value import EMPTY, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, Call, Model, State, model_named
-from gostore.check.own import CustomModel
-from gostore.check.requests import MODEL as REQUESTS
-from gostore.check.requests import NAMES, as_model
+from gostore.check.request_mapping import MODEL as REQUESTS
+from gostore.check.request_mapping import NAMES, as_model
 from gostore.core.errors import BadRequest
 from gostore.protocol.values import short, unpack
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final, cast
 
-from gostore.check.answer import check as check_run
+from gostore.check.api import check as check_run
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, Walk, budget_of, follow, hash_of

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from operator import attrgetter
 from typing import Any
 
-from gostore.check.answer import check as check_run
+from gostore.check.api import check as check_run
 from gostore.check.history import Operation
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from gostore.check.answer import check as check_run
+from gostore.check.api import check as check_run
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of
 from gostore.explore.model.global_state import Step

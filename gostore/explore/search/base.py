@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise, product
 from typing import Any, Final, NamedTuple
 
-from gostore.check.answer import invariant_violation
+from gostore.check.api import invariant_violation
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.transitions import Event, Outcome

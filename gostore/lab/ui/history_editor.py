@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 import traitlets
 
 from gostore.check import History, Outcome, check
-from gostore.check.requests import as_model
+from gostore.check.request_mapping import as_model
 from gostore.core.errors import BadRequest
 from gostore.viz.assets import build_widget_module
 from gostore.viz.palette import DROP, INK, LINE, MUTED, OKABE_ITO, PAPER

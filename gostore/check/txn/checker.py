@@ -1,8 +1,8 @@
 """The serializability checker for transactions with versions, which looks for cycles of dependencies.
 
-A history is serializable if its direct serialization graph (:mod:`gostore.check.dependencies`) has no cycle. The type
-of an anomaly shows which isolation level is violated (Adya, Liskov & O'Neil 2000; Kingsbury & Alvaro, "Elle", VLDB
-2020):
+A history is serializable if its direct serialization graph (:mod:`gostore.check.txn.dependency_graph`) has no cycle.
+The type of an anomaly shows which isolation level is violated (Adya, Liskov & O'Neil 2000; Kingsbury & Alvaro, "Elle",
+VLDB 2020):
 
 ========  ===========================================================  ==========================================
 G0        a cycle of write dependencies only (dirty write)             not even read uncommitted (PL-1)
@@ -28,13 +28,13 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
-from gostore.check.cycles import Edge, components, edges_of, shortest_path
-from gostore.check.dependencies import Dependencies, dependencies
 from gostore.check.history import History
-from gostore.check.initial import MODELS_OWN
+from gostore.check.initial_value import MODELS_OWN
+from gostore.check.linearizability.search import STEPS_MAX, Budget
 from gostore.check.models import show_value
-from gostore.check.search import STEPS_MAX, Budget
-from gostore.check.transactions import Transaction, transactions_of
+from gostore.check.txn.cycles import Edge, components, edges_of, shortest_path
+from gostore.check.txn.dependency_graph import Dependencies, dependencies
+from gostore.check.txn.transactions import Transaction, transactions_of
 
 TRIES_MAX: Final = 500
 """The most edges per component and cycle type from which a cycle search starts. More tries can find shorter cycles."""

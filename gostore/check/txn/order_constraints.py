@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gostore.check.cycles import Edge, components, shortest_path
-from gostore.check.dependencies import real_time
 from gostore.check.models import FrozenValue
-from gostore.check.registers import ReadsFrom, show
-from gostore.check.replay import Order, reads_from_order
+from gostore.check.txn.cycles import Edge, components, shortest_path
+from gostore.check.txn.dependency_graph import real_time
+from gostore.check.txn.greedy_order import Order, reads_from_order
+from gostore.check.txn.rw_register import ReadsFrom, show
 
 
 class OrderConstraints:

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
+from gostore.check.custom_model import CustomModel
 from gostore.check.history import History, Operation, line_error
-from gostore.check.own import CustomModel
 
 ONE_CLIENT: Final = -1
 """The process id given to operations that name no process. Such operations must not overlap."""

@@ -11,19 +11,19 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from gostore.check import deliveries as _deliveries
-from gostore.check.counterexample import Counterexample
+from gostore.check.custom_model import wrap_custom_model
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.initial import FROM_HISTORY, MODELS_OWN
-from gostore.check.linearizability import KeyVerdict, Linearizability, Verdict, check_linearizable
-from gostore.check.lists import REGISTERS
+from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
+from gostore.check.io.list_append import REGISTERS
+from gostore.check.linearizability.checker import KeyVerdict, Linearizability, Verdict, check_linearizable
+from gostore.check.linearizability.counterexample import Counterexample
+from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.models import show_operation, show_value
-from gostore.check.own import wrap_custom_model
-from gostore.check.requests import MODEL as REQUESTS
-from gostore.check.requests import as_model
-from gostore.check.search import STEPS_MAX
-from gostore.check.serial import check_registers
-from gostore.check.serializability import Serializability, check_serializable
-from gostore.check.transactions import MODEL as TRANSACTIONS
+from gostore.check.request_mapping import MODEL as REQUESTS
+from gostore.check.request_mapping import as_model
+from gostore.check.txn.checker import Serializability, check_serializable
+from gostore.check.txn.register_checker import check_registers
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.core.errors import BadRequest
 
 
@@ -120,7 +120,7 @@ def check(
 
     * A history (``cluster.history`` or :class:`History`) is checked for linearizability. ``model`` is one of lock,
       queue, set, log, counter, register and key_value, or your own class with a ``step`` method (see
-      :mod:`gostore.check.own`). The default is the history's model.
+      :mod:`gostore.check.custom_model`). The default is the history's model.
     * For ``cluster.deliveries``, ``model`` is ``"order"``, ``"agreement"`` or ``"once"``.
     * For a cluster, ``model`` is any of the above, or an invariant: a function that receives the instances of your
       class by node name, and reports a violation by returning its description or by raising ``AssertionError``.

@@ -6,7 +6,7 @@ import networkx
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from gostore.check.cycles import Edge, components, edges_of, shortest_path
+from gostore.check.txn.cycles import Edge, components, edges_of, shortest_path
 
 KINDS = ("ww", "wr", "rw")
 triples = st.lists(st.tuples(st.integers(0, 9), st.integers(0, 9), st.sampled_from(KINDS)), max_size=40)

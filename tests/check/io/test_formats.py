@@ -10,12 +10,12 @@ import pytest
 from click.testing import CliRunner, Result
 
 from gostore.check import History, Verdict, check_linearizable, read_history
-from gostore.check.edn import EdnSyntaxError, Reader
-from gostore.check.formats import LINE_CHARACTERS_MAX
+from gostore.check.io.edn import EdnSyntaxError, Reader
+from gostore.check.io.formats import LINE_CHARACTERS_MAX
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 
-SHARED = Path(__file__).parents[3] / "shared" / "histories"
+SHARED = Path(__file__).parents[4] / "shared" / "histories"
 
 JEPSEN = """\
 INFO  jepsen.util - 0\t:invoke\t:read\tnil

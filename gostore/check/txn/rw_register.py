@@ -2,8 +2,8 @@
 
 A read identifies the write that it saw if that value was written to the register only once. The initial value of a
 register precedes all others, and a transaction that read one value and wrote another shows which of the two came first
-(Kingsbury and Alvaro, "Elle", VLDB 2020). :mod:`gostore.check.serial` then searches for a serial order of the
-transactions.
+(Kingsbury and Alvaro, "Elle", VLDB 2020). :mod:`gostore.check.txn.register_checker` then searches for a serial order of
+the transactions.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from gostore.check.cycles import Edge
-from gostore.check.dependencies import Dependencies, real_time
 from gostore.check.history import Operation, Outcome
 from gostore.check.models import FrozenValue, freeze, show_value, thaw
+from gostore.check.txn.cycles import Edge
+from gostore.check.txn.dependency_graph import Dependencies, real_time
 
 SUCCESSORS_MAX: Final = 100
 """The most anti-dependency edges that are added for one read. A higher limit can give shorter cycles.
 
-The omitted edges are not lost: :mod:`gostore.check.forced` derives them all.
+The omitted edges are not lost: :mod:`gostore.check.txn.order_constraints` derives them all.
 """
 
 NEVER: Final = sys.maxsize

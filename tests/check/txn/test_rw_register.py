@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
 from gostore.check import History, Operation, Outcome, judge, read_history
-from gostore.check.serial import check_registers
+from gostore.check.txn.register_checker import check_registers
 
 Steps = list[list[Any]]
 

@@ -27,9 +27,9 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Protocol
 
-from gostore.check.cycles import Edge
 from gostore.check.history import Outcome
-from gostore.check.transactions import Access, Transaction
+from gostore.check.txn.cycles import Edge
+from gostore.check.txn.transactions import Access, Transaction
 
 
 @dataclass(slots=True)

@@ -13,9 +13,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from gostore.check.edn import Keyword
-from gostore.check.entries import HistoryLine, HistoryReadOptions, finish, pair_completions
 from gostore.check.history import History, Operation, Outcome, line_error
+from gostore.check.io.edn import Keyword
+from gostore.check.io.history_lines import HistoryLine, HistoryReadOptions, finish, pair_completions
 from gostore.check.models import FrozenValue, freeze, show_value
 
 _EXPECTED: Final = "a transaction [[:append KEY VALUE] [:r KEY [VALUES ...]]] or [[:w KEY VALUE] [:r KEY VALUE]]"
@@ -80,7 +80,7 @@ def _steps(entry: HistoryLine, name: str) -> list[Step]:
 
 @dataclass(slots=True)
 class _ListVersions:
-    """Derives the versions of list elements, and rewrites each result for :mod:`gostore.check.transactions`."""
+    """Derives the versions of list elements, and rewrites each result for :mod:`gostore.check.txn.transactions`."""
 
     transactions: list[tuple[Operation, list[Step]]]
     longest: dict[FrozenValue, list[FrozenValue]] = field(default_factory=dict)

@@ -29,8 +29,16 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from gostore.check.history import Operation, Outcome
+from gostore.check.linearizability.search import (
+    Budget,
+    Configuration,
+    Item,
+    Problem,
+    Search,
+    SearchOutcome,
+    open_classes,
+)
 from gostore.check.models import Model, show_operation, show_value
-from gostore.check.search import Budget, Configuration, Item, Problem, Search, SearchOutcome, open_classes
 
 EXPLAIN_STEPS_MIN: Final = 300_000
 """The minimum budget of model steps for shrinking one counterexample: about a second."""

@@ -1,8 +1,8 @@
 """The linearizability checker, which checks each key of a history separately.
 
 A history is linearizable if and only if the history of each object is (locality: Herlihy & Wing 1990, theorem 1).
-:mod:`gostore.check.search` describes the search for one key. A key that exceeds its budget gets the verdict "unknown",
-never "linearizable".
+:mod:`gostore.check.linearizability.search` describes the search for one key. A key that exceeds its budget gets the
+verdict "unknown", never "linearizable".
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from gostore.check.counterexample import EXPLAIN_EACH, EXPLAIN_STEPS_MIN, Counterexample, explain
-from gostore.check.distinct import find_contradiction
+from gostore.check.custom_model import wrap_custom_model
 from gostore.check.history import History, Operation
-from gostore.check.initial import FROM_HISTORY, MODELS_OWN, initial_candidates, with_initial_value
+from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN, initial_candidates, with_initial_value
+from gostore.check.linearizability.counterexample import EXPLAIN_EACH, EXPLAIN_STEPS_MIN, Counterexample, explain
+from gostore.check.linearizability.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Problem, Search, SearchOutcome
+from gostore.check.linearizability.unique_writes import find_contradiction
 from gostore.check.models import FrozenValue, Model, freeze, model_named, show_value
-from gostore.check.own import wrap_custom_model
-from gostore.check.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Problem, Search, SearchOutcome
 
 FIRST_STEPS: Final = 20_000
 """The budget of model steps per key in the first pass over all keys. Most violations are found with few steps."""
@@ -109,11 +109,11 @@ def check_linearizable(
 ) -> Linearizability:
     """Check whether a history is linearizable.
 
-    ``model`` is the name of a model, or a class with a ``step`` method (:mod:`gostore.check.own`); the default is the
-    history's model. ``steps_max`` and ``memory_bytes_max`` apply to each key separately.
+    ``model`` is the name of a model, or a class with a ``step`` method (:mod:`gostore.check.custom_model`); the default
+    is the history's model. ``steps_max`` and ``memory_bytes_max`` apply to each key separately.
 
     ``initial`` replaces the model's default as the initial value of every key. :data:`FROM_HISTORY` infers it from the
-    history (:mod:`gostore.check.initial`).
+    history (:mod:`gostore.check.initial_value`).
 
     Raises :class:`gostore.core.errors.BadRequest` for an unknown model, or for an operation that the model lacks.
     """

@@ -4,7 +4,7 @@ The readers take lines, not paths; the caller opens the file. The text may be UT
 byte-order mark, with any line endings and with blank lines. The format is detected from the first operation.
 
 * ``gostore``: the format of :mod:`gostore.check.history`, or other tools' operations as JSON objects.
-* ``jepsen``: the output of Jepsen, Knossos, Elle and Maelstrom (:mod:`gostore.check.foreign`): EDN maps,
+* ``jepsen``: the output of Jepsen, Knossos, Elle and Maelstrom (:mod:`gostore.check.io.jepsen`): EDN maps,
   ``history.txt`` or a log.
 * ``key-value``: EDN maps such as ``{:process 0, :type :invoke, :f :append, :key "k", :value "v"}``. ``:f`` is get, put
   or append, the invocation of a get has the value nil, and every key starts as the empty string.
@@ -18,9 +18,11 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final
 
-import gostore.check.objects  # noqa: F401 - adds its models
-from gostore.check.entries import HistoryReadOptions
-from gostore.check.foreign import (
+import gostore.check.builtin_models  # noqa: F401 - adds its models
+from gostore.check.custom_model import CustomModel
+from gostore.check.history import History, line_error
+from gostore.check.io.history_lines import HistoryReadOptions
+from gostore.check.io.jepsen import (
     LOG_LINE,
     MAP_LINE,
     history_of,
@@ -29,12 +31,10 @@ from gostore.check.foreign import (
     read_maps,
     read_objects,
 )
-from gostore.check.history import History, line_error
 from gostore.check.models import MODELS
-from gostore.check.own import CustomModel
-from gostore.check.requests import MODEL as REQUESTS
-from gostore.check.transactions import MODEL as TRANSACTIONS
-from gostore.check.transactions import transaction_of
+from gostore.check.request_mapping import MODEL as REQUESTS
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.check.txn.transactions import transaction_of
 from gostore.core.encoding import encoding_of
 from gostore.core.errors import BadRequest
 

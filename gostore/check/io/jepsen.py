@@ -22,11 +22,11 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Any, Final
 
-from gostore.check.edn import EdnSyntaxError, Keyword, Reader, Symbol
-from gostore.check.entries import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.custom_model import CustomModel
 from gostore.check.history import NOTES, History, Operation, line_error
-from gostore.check.lists import REGISTERS, transactions_history
-from gostore.check.own import CustomModel
+from gostore.check.io.edn import EdnSyntaxError, Keyword, Reader, Symbol
+from gostore.check.io.history_lines import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.io.list_append import REGISTERS, transactions_history
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"
 MAP_LINE: Final = '{:process N, :type :invoke|:ok|:fail|:info, :f :get|:put|:append, :key "K", :value "V"}'

@@ -13,9 +13,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from gostore.check import History, Operation, Outcome, Verdict, check_linearizable
-from gostore.check.counterexample import explain, time_line
+from gostore.check.linearizability.counterexample import explain, time_line
+from gostore.check.linearizability.search import Budget, Problem
 from gostore.check.models import MODELS, REFUSED
-from gostore.check.search import Budget, Problem
 from gostore.core.errors import BadRequest
 
 # Objects written a second time, as plainly as possible: apply(state, kind, argument) -> (state, result).

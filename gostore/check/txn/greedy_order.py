@@ -26,9 +26,9 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Final
 
-from gostore.check.dependencies import real_time
 from gostore.check.models import FrozenValue
-from gostore.check.registers import ReadsFrom, return_position, show
+from gostore.check.txn.dependency_graph import real_time
+from gostore.check.txn.rw_register import ReadsFrom, return_position, show
 
 NOTHING_BUSY: Final = object()
 

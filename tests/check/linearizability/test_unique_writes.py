@@ -9,9 +9,9 @@ from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
 from gostore.check import History, Outcome
-from gostore.check.distinct import find_contradiction
+from gostore.check.linearizability.search import Budget, Problem, Search, SearchOutcome
+from gostore.check.linearizability.unique_writes import find_contradiction
 from gostore.check.models import MODELS
-from gostore.check.search import Budget, Problem, Search, SearchOutcome
 
 KINDS = {"register": ["read", "read", "write", "cas"], "key_value": ["get", "get", "put", "append"]}
 

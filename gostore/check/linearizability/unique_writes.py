@@ -9,9 +9,10 @@ linearization if two blocks must precede each other. If all written values are u
 
 Values that were written more than once are ignored. The remaining ones can still prove a violation.
 
-This check is the fallback for when the general search (:mod:`gostore.check.search`) exhausts its budget, which takes
-many concurrent operations. For example, fifty clients append a word to one string concurrently, and a later read shows
-all fifty words. The search would have to try their orders, but the string that was read reveals the order directly.
+This check is the fallback for when the general search (:mod:`gostore.check.linearizability.search`) exhausts its
+budget, which takes many concurrent operations. For example, fifty clients append a word to one string concurrently, and
+a later read shows all fifty words. The search would have to try their orders, but the string that was read reveals the
+order directly.
 """
 
 from __future__ import annotations

@@ -22,7 +22,8 @@ subsumes the other, which is pruned.
 
 *Optional* operations are required ones whose constraint was lifted: they are placed within their interval with any
 result, or not at all. Every linearization of the original history is also one of the lifted history, so if the lifted
-history has none, neither has the original. :mod:`gostore.check.counterexample` relies on this to shrink a violation.
+history has none, neither has the original. :mod:`gostore.check.linearizability.counterexample` relies on this to shrink
+a violation.
 
 Three more rules prune the search. If results reveal the order of some operations (versions that only increase), only
 the lowest-ranked one is tried next. A read-only operation that matches the current state is placed immediately, without

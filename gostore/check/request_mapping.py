@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from gostore.check.custom_model import CustomModel
 from gostore.check.history import History, Operation
-from gostore.check.own import CustomModel
 from gostore.core.errors import BadRequest
 
 MODEL: Final = "requests"

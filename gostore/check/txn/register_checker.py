@@ -3,14 +3,15 @@
 It looks for a serial order that explains every read. Each of four stages runs only if the earlier ones are
 inconclusive:
 
-1. *Known dependencies* (:mod:`gostore.check.registers`): a cycle among them is a named anomaly.
-2. *Greedy execution* (:mod:`gostore.check.replay`): the transactions are executed one after the other. If all can be
-   executed, that is a serial order.
-3. *Constraint inference* (:mod:`gostore.check.forced`): the constraints that every serial order must satisfy are
-   derived. A cycle proves that there is no serial order.
+1. *Known dependencies* (:mod:`gostore.check.txn.rw_register`): a cycle among them is a named anomaly.
+2. *Greedy execution* (:mod:`gostore.check.txn.greedy_order`): the transactions are executed one after the other. If all
+   can be executed, that is a serial order.
+3. *Constraint inference* (:mod:`gostore.check.txn.order_constraints`): the constraints that every serial order must
+   satisfy are derived. A cycle proves that there is no serial order.
 4. *Exhaustive search* of the remaining orders, within a budget of steps.
 
-If a value that was read has several possible writers, :mod:`gostore.check.search` is used instead of stages 2 to 4.
+If a value that was read has several possible writers, :mod:`gostore.check.linearizability.search` is used instead of
+stages 2 to 4.
 """
 
 from __future__ import annotations
@@ -19,16 +20,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from gostore.check.forced import OrderConstraints, search
+from gostore.check.builtin_models import Registers
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.initial import EMPTY, FROM_HISTORY, MODELS_OWN
-from gostore.check.linearizability import Verdict, check_linearizable
+from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN
+from gostore.check.linearizability.checker import Verdict, check_linearizable
+from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.models import freeze
-from gostore.check.objects import Registers
-from gostore.check.registers import Txn, find_reads_from, known_order, txn_of
-from gostore.check.replay import GreedyOrderSearch, Order, reads_from_order, real_time_order
-from gostore.check.search import STEPS_MAX
-from gostore.check.serializability import Anomaly, Serializability, Serializable, cycles
+from gostore.check.txn.checker import Anomaly, Serializability, Serializable, cycles
+from gostore.check.txn.greedy_order import GreedyOrderSearch, Order, reads_from_order, real_time_order
+from gostore.check.txn.order_constraints import OrderConstraints, search
+from gostore.check.txn.rw_register import Txn, find_reads_from, known_order, txn_of
 
 FORCED_MAX: Final = 12_000
 """The most transactions for which ordering constraints are inferred. For n transactions that takes 2 * n * n bits."""

@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from gostore.check import History, Outcome, Transaction, check_serializable
-from gostore.check.transactions import Access, transactions_of
+from gostore.check.txn.transactions import Access, transactions_of
 from gostore.core.errors import BadRequest
 
 Pairs = dict[str, int | None]
@@ -142,7 +142,7 @@ def test_an_unknown_transaction_may_happen_after_its_end() -> None:
 
 
 def test_a_component_with_too_many_edges_is_named_by_any_cycle(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gostore.check.serializability.TRIES_MAX", 0)
+    monkeypatch.setattr("gostore.check.txn.checker.TRIES_MAX", 0)
     skew = [txn("A", {"x": 0, "y": 0}, {"x": 1}), txn("B", {"x": 0, "y": 0}, {"y": 1})]
     late = [txn("C", writes={"z": 1}, span=(0, 1)), txn("D", {"z": 0}, span=(2, 3))]
     assert anomalies(*skew) == ["G2"]

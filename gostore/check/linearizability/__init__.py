@@ -1,0 +1,1 @@
+"""The linearizability checker for histories of operations on one object or key-value store."""

@@ -1,0 +1,1 @@
+"""The serializability checker for histories of transactions."""
