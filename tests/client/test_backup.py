@@ -28,7 +28,7 @@ from gostore.core.errors import (
 from gostore.core.values import unpack
 from gostore.services.db import backup as pins
 from gostore.services.db import catalogue
-from gostore.services.fs import directory
+from gostore.services.fs.namespace import tree
 from gostore.sim.cluster import SimCluster
 
 ACCOUNTS = 24
@@ -564,5 +564,5 @@ def test_as_many_containers_as_there_may_be_are_replaced(tmp_path: Path, monkeyp
 
 def test_the_names_agree_with_those_of_the_nodes() -> None:
     assert 3 * backup.RENEW_S == pins.IDLE_S
-    assert (directory.ENTRIES, directory.INTENTS) == backup.FILES
+    assert (tree.ENTRIES, tree.INTENTS) == backup.FILES
     assert catalogue.SYSTEM == backup.CONTAINERS

@@ -11,7 +11,7 @@ import pytest
 from gostore.experiments.files_soak import soak_files
 from gostore.experiments.files_workload import run_files
 from gostore.experiments.revision import new_seeds
-from gostore.services.fs.directory import Tree
+from gostore.services.fs.namespace.tree import Tree
 
 
 @pytest.mark.parametrize("profile", ["power", pytest.param("promised", marks=pytest.mark.slow)])

@@ -12,7 +12,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.auth import rest_token
-from gostore.services.fs.connections import REQUESTS_MAX
+from gostore.services.fs.rest.connections import REQUESTS_MAX
 
 from .conftest import SECRET, WAIT_S, NodeProcess
 

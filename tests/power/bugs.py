@@ -50,8 +50,10 @@ from gostore.services.cls import service as cls_service
 from gostore.services.cls.state import MASTERS_GROUP
 from gostore.services.db import coordinator, machine, mvcc, transaction
 from gostore.services.db import service as db_service
-from gostore.services.fs import chunks, collector, directory, repair
-from gostore.services.fs import transactions as fs_transactions
+from gostore.services.fs.content import chunks
+from gostore.services.fs.maintenance import gc, repair
+from gostore.services.fs.namespace import transactions as fs_transactions
+from gostore.services.fs.namespace import tree
 from gostore.storage import blobs, segments, wal
 
 
@@ -499,14 +501,14 @@ def stale_ring() -> Any:
     dense("delay", "slow_disk"),
 )
 def intents_ignored() -> Any:
-    original = collector.Collector.scan
+    original = gc.Collector.scan
 
-    async def scan(self: collector.Collector, container: str, work: Any) -> Any:
-        if container != directory.INTENTS:
+    async def scan(self: gc.Collector, container: str, work: Any) -> Any:
+        if container != tree.INTENTS:
             async for entry in original(self, container, work):
                 yield entry
 
-    return patch.object(collector.Collector, "scan", scan)
+    return patch.object(gc.Collector, "scan", scan)
 
 
 @bug(
@@ -515,20 +517,20 @@ def intents_ignored() -> Any:
     dense("delay"),
 )
 def collected_too_early() -> Any:
-    async def referenced(self: collector.Collector, intents: Any, work: Any) -> frozenset[str]:
+    async def referenced(self: gc.Collector, intents: Any, work: Any) -> frozenset[str]:
         return self.__dict__.get("_before", frozenset())
 
-    original_collect, original_referenced = collector.Collector.collect, collector.Collector._referenced
+    original_collect, original_referenced = gc.Collector.collect, gc.Collector._referenced
 
-    async def collect(self: collector.Collector, done: Any = None) -> Any:
+    async def collect(self: gc.Collector, done: Any = None) -> Any:
         await self._tree.ready()
-        work = collector.WorkTimer()
+        work = gc.WorkTimer()
         self.__dict__["_before"] = await original_referenced(self, await self._intents(work), work)
         return await original_collect(self, done)
 
     return [
-        patch.object(collector.Collector, "_referenced", referenced),
-        patch.object(collector.Collector, "collect", collect),
+        patch.object(gc.Collector, "_referenced", referenced),
+        patch.object(gc.Collector, "collect", collect),
         patch.object(chunks.LocalChunks, "pin", lambda self, key: self.has(key)),
         patch.object(chunks.LocalChunks, "_touch", lambda self, key: None),
     ]

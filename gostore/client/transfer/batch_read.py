@@ -1,4 +1,4 @@
-"""Batched reads: fetches small files of one directory with one request (:mod:`gostore.services.fs.joint_read`)."""
+"""Batched reads: fetches small files of one directory with one request (:mod:`gostore.services.fs.ops.batch_read`)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Groups small files of one directory into batches, each written with one request and one commit.
 
-:mod:`gostore.services.fs.together` is the node's side.
+:mod:`gostore.services.fs.ops.batch_write` is the node's side.
 """
 
 from __future__ import annotations

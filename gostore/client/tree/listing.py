@@ -1,4 +1,5 @@
-"""Recursive listing of a directory tree, with many directories per request (:mod:`gostore.services.fs.listing`).
+"""Recursive listing of a directory tree, with many directories per request
+(:mod:`gostore.services.fs.ops.batch_listing`).
 
 Each directory is requested from the leader of its shard, if the client knows it, so that all nodes work in parallel.
 """

@@ -1,4 +1,4 @@
-"""Batched creation of directories, many per transaction (see :mod:`gostore.services.fs.lookup`)."""
+"""Batched creation of directories, many per transaction (see :mod:`gostore.services.fs.namespace.lookup`)."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from gostore.core import modified
 from gostore.core.errors import BadRequest, Corrupt, PreconditionFailed
-from gostore.services.fs.types import ASCII
+from gostore.services.fs.mime import ASCII
 
 MODE_MAX: Final = 0o777
 KEEP_MAX: Final = 100

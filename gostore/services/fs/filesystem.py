@@ -3,13 +3,14 @@
 Any node executes any operation itself, by calling db and the nodes that hold the chunks. Requests are not forwarded,
 and files have no master. The main components are:
 
-- :mod:`gostore.services.fs.directory`: names and headers, stored as db objects;
-- :mod:`gostore.services.fs.chunks`: file content, placed on the hash ring;
-- :mod:`gostore.services.fs.intents` and :mod:`gostore.services.fs.uploads`: the write path that connects the two;
-- :mod:`gostore.services.fs.splice`: partial writes;
-- :mod:`gostore.services.fs.renames`: renames and copies;
-- :mod:`gostore.services.fs.collector`: garbage collection of unreferenced chunks;
-- :mod:`gostore.services.fs.repair`: re-replication of chunks that lack copies.
+- :mod:`gostore.services.fs.namespace.tree`: names and headers, stored as db objects;
+- :mod:`gostore.services.fs.content.chunks`: file content, placed on the hash ring;
+- :mod:`gostore.services.fs.content.intents` and :mod:`gostore.services.fs.ops.uploads`: the write path that connects
+  the two;
+- :mod:`gostore.services.fs.ops.partial_write`: partial writes;
+- :mod:`gostore.services.fs.ops.renames`: renames and copies;
+- :mod:`gostore.services.fs.maintenance.gc`: garbage collection of unreferenced chunks;
+- :mod:`gostore.services.fs.maintenance.repair`: re-replication of chunks that lack copies.
 
 The RPC interface is in :mod:`gostore.services.fs.service`, and the HTTP interface in :mod:`gostore.services.fs.rest`.
 
@@ -44,23 +45,23 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import LocalKeyValue, VersionedValue
 from gostore.core.tokens import token_of
 from gostore.env import Env
-from gostore.services.fs import renames
 from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
-from gostore.services.fs.chunks import KEYS_MAX, Blobs, ChunkService, LocalChunks
-from gostore.services.fs.collector import Collector
-from gostore.services.fs.directory import RemovalProgress, Tree
+from gostore.services.fs.cluster_interfaces import ViewSource, gather_bounded, owners_of
+from gostore.services.fs.content.chunks import KEYS_MAX, Blobs, ChunkService, LocalChunks
+from gostore.services.fs.content.intents import Intents
+from gostore.services.fs.content.replicas import Replicas, group_by_holders
+from gostore.services.fs.content.transfer_budget import UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.header import Chunk, Header, check_type
-from gostore.services.fs.healing import Healer
-from gostore.services.fs.intents import Intents
-from gostore.services.fs.joint_read import read_together
-from gostore.services.fs.losses import damaged_file_error
-from gostore.services.fs.peers import ViewSource, gather_bounded, owners_of
-from gostore.services.fs.repair import Repair
-from gostore.services.fs.replicas import Replicas, group_by_holders
-from gostore.services.fs.room import UNCOUNTED_BYTES, TransferBudget
-from gostore.services.fs.scrubber import Scrubber
-from gostore.services.fs.transactions import ClientRequest, Transactions
-from gostore.services.fs.uploads import UploadSessions, WritePosition, Writer, WriterContext
+from gostore.services.fs.maintenance.corruption_repair import Healer
+from gostore.services.fs.maintenance.gc import Collector
+from gostore.services.fs.maintenance.lost_files import damaged_file_error
+from gostore.services.fs.maintenance.repair import Repair
+from gostore.services.fs.maintenance.scrubber import Scrubber
+from gostore.services.fs.namespace.transactions import ClientRequest, Transactions
+from gostore.services.fs.namespace.tree import RemovalProgress, Tree
+from gostore.services.fs.ops import renames
+from gostore.services.fs.ops.batch_read import read_together
+from gostore.services.fs.ops.uploads import UploadSessions, WritePosition, Writer, WriterContext
 
 READ_ATTEMPTS_MAX: Final = 4
 """Maximum attempts to read a file whose chunks are garbage-collected mid-read because it was overwritten."""
@@ -280,7 +281,7 @@ class FileSystem:
         condition: Condition = ALWAYS,
         replacing: Condition = ALWAYS,
     ) -> Header:
-        """Rename a file or directory atomically; see :func:`gostore.services.fs.renames.move`."""
+        """Rename a file or directory atomically; see :func:`gostore.services.fs.ops.renames.move`."""
         return await renames.move(
             self.shop, path, target, overwrite=overwrite, condition=condition, replacing=replacing
         )
@@ -415,8 +416,8 @@ class FileSystem:
     async def stream(self, header: Header, offset: int, size: int) -> AsyncGenerator[bytes, None]:
         """Yield a byte range of a file in blocks of at most one chunk.
 
-        Each large block holds a slot of the transfer budget (:mod:`gostore.services.fs.room`) until the next is
-        requested.
+        Each large block holds a slot of the transfer budget (:mod:`gostore.services.fs.content.transfer_budget`) until
+        the next is requested.
         """
         end = min(offset + size, header.size)
         while offset < end:
@@ -447,7 +448,7 @@ class FileSystem:
 
     async def read_files(self, folder: str, names: Sequence[str]) -> list[tuple[Header, bytes] | None]:
         """Read several small files of one directory in a batch; see
-        :func:`gostore.services.fs.joint_read.read_together`.
+        :func:`gostore.services.fs.ops.batch_read.read_together`.
         """
         await self._reads.take()
         try:

@@ -15,18 +15,18 @@ from gostore.comm import Call, Reply, remote, service
 from gostore.core.errors import BadRequest, Corrupt, NotADirectory, NotFound, Unavailable
 from gostore.services.fs.attributes import ALWAYS, Attributes
 from gostore.services.fs.attributes import options as parse
-from gostore.services.fs.chunks import KEYS_MAX, checked_key
-from gostore.services.fs.directory import LIST_LIMIT_MAX
+from gostore.services.fs.cluster_interfaces import owners_of
+from gostore.services.fs.content.chunks import KEYS_MAX, checked_key
 from gostore.services.fs.filesystem import READ_ATTEMPTS_MAX, READ_SIZE_BYTES_MAX, FileSystem
 from gostore.services.fs.header import Chunk
-from gostore.services.fs.joint_read import FILES_MAX as FILES_READ_MAX
-from gostore.services.fs.listing import FOLDERS_MAX, PendingListing, is_pending_listing, list_together
-from gostore.services.fs.lookup import MADE_TOGETHER
+from gostore.services.fs.namespace.lookup import MADE_TOGETHER
+from gostore.services.fs.namespace.transactions import ClientRequest
+from gostore.services.fs.namespace.tree import LIST_LIMIT_MAX
+from gostore.services.fs.ops.batch_listing import FOLDERS_MAX, PendingListing, is_pending_listing, list_together
+from gostore.services.fs.ops.batch_read import FILES_MAX as FILES_READ_MAX
+from gostore.services.fs.ops.batch_write import SmallFile, write_file_batch
+from gostore.services.fs.ops.uploads import WritePosition, Writer
 from gostore.services.fs.path import ROOT
-from gostore.services.fs.peers import owners_of
-from gostore.services.fs.together import SmallFile, write_file_batch
-from gostore.services.fs.transactions import ClientRequest
-from gostore.services.fs.uploads import WritePosition, Writer
 
 LOST_MAX: Final = 1000
 """Maximum number of lost files listed in one reply."""
@@ -312,7 +312,9 @@ class FsService(FileSystem):
 
     @remote
     async def list_together(self, call: Call, places: Any) -> dict[str, Any]:
-        """List several directories recursively in a batch; see :func:`gostore.services.fs.listing.list_together`."""
+        """List several directories recursively in a batch; see
+        :func:`gostore.services.fs.ops.batch_listing.list_together`.
+        """
         if (
             not isinstance(places, builtins.list)
             or not 1 <= len(places) <= FOLDERS_MAX
@@ -406,7 +408,7 @@ class FsService(FileSystem):
 
     @remote
     async def check(self, call: Call) -> dict[str, Any]:
-        """Check the consistency of the file system; see :meth:`gostore.services.fs.collector.Collector.check`."""
+        """Check the consistency of the file system; see :meth:`gostore.services.fs.maintenance.gc.Collector.check`."""
         return await self.collector.check()
 
 

@@ -14,10 +14,10 @@ import pytest
 
 from gostore.core.errors import Conflict, GoStoreError, Timeout, Unavailable
 from gostore.core.keyvalue import Write
-from gostore.services.fs.collector import ABANDONED_S, COLLECT_SHARE
-from gostore.services.fs.directory import REMOVE_PAGE
-from gostore.services.fs.peers import owners_of
-from gostore.services.fs.transactions import COMMIT_REPEATS_MAX, Transactions
+from gostore.services.fs.cluster_interfaces import owners_of
+from gostore.services.fs.maintenance.gc import ABANDONED_S, COLLECT_SHARE
+from gostore.services.fs.namespace.transactions import COMMIT_REPEATS_MAX, Transactions
+from gostore.services.fs.namespace.tree import REMOVE_PAGE
 from gostore.sim import simulate
 
 
@@ -134,7 +134,7 @@ def test_sealing_goes_on_until_db_answers_but_not_for_too_many(
         await done.wait()
         assert len(kv.outcomes) == 3
 
-    monkeypatch.setattr("gostore.services.fs.transactions.SEALS_MAX", 3)
+    monkeypatch.setattr("gostore.services.fs.namespace.transactions.SEALS_MAX", 3)
     kit.run(main)
 
 
@@ -521,8 +521,8 @@ def test_every_page_of_a_collection_counts_as_work(kit: SimpleNamespace, monkeyp
                 assert took_s >= (names[number] + 20 // 4) * page_s
                 assert COLLECT_SHARE <= (begun[number + 1] - ended[number]) / took_s < 1.5 * COLLECT_SHARE
 
-    monkeypatch.setattr("gostore.services.fs.collector.SCAN_PAGE", 4)
-    monkeypatch.setattr("gostore.services.fs.collector.KEYS_MAX", 4)
+    monkeypatch.setattr("gostore.services.fs.maintenance.gc.SCAN_PAGE", 4)
+    monkeypatch.setattr("gostore.services.fs.maintenance.gc.KEYS_MAX", 4)
     kit.run(main)
 
 

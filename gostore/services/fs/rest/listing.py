@@ -11,12 +11,12 @@ from aiohttp import web
 
 from gostore.core.stamps import stamp_wall_ms
 from gostore.env import Env
-from gostore.services.fs.connections import BoundedServer
-from gostore.services.fs.directory import LIST_LIMIT_MAX
 from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.header import Header
+from gostore.services.fs.namespace.tree import LIST_LIMIT_MAX
 from gostore.services.fs.rest import query
-from gostore.services.fs.rest.page import page_end, page_start
+from gostore.services.fs.rest.connections import BoundedServer
+from gostore.services.fs.rest.html_template import page_end, page_start
 from gostore.services.fs.rest.problems import begin
 
 LISTED: Final = 100

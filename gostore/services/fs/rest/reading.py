@@ -16,14 +16,14 @@ from aiohttp import web
 from gostore.core.errors import Corrupt, IsADirectory, NotFound, Unavailable
 from gostore.core.stamps import stamp_wall_ms
 from gostore.env import Env
-from gostore.services.fs.connections import BoundedServer
 from gostore.services.fs.filesystem import READ_ATTEMPTS_MAX, FileSystem
 from gostore.services.fs.header import Header
+from gostore.services.fs.mime import ASCII, names_charset
 from gostore.services.fs.rest import query
-from gostore.services.fs.rest.conditions import ByteRange, ranges, read_condition
+from gostore.services.fs.rest.conditional_requests import ByteRange, ranges, read_condition
+from gostore.services.fs.rest.connections import BoundedServer
 from gostore.services.fs.rest.listing import list_directory
 from gostore.services.fs.rest.problems import BEGUN, begin
-from gostore.services.fs.types import ASCII, names_charset
 
 PARTS = ("data", "head", "versions", "place")
 

@@ -38,11 +38,11 @@ from gostore.core.auth import rest_token
 from gostore.core.errors import ConfigError, GoStoreError, InternalError, Unauthorized, Unavailable
 from gostore.env import Env
 from gostore.services.fs import path as paths
-from gostore.services.fs.connections import REQUESTS_MAX, BoundedServer
 from gostore.services.fs.filesystem import FileSystem
-from gostore.services.fs.rest import watching
+from gostore.services.fs.rest import monitoring
 from gostore.services.fs.rest.bodies import PIECE_BYTES
-from gostore.services.fs.rest.document import DOCUMENT
+from gostore.services.fs.rest.connections import REQUESTS_MAX, BoundedServer
+from gostore.services.fs.rest.openapi import DOCUMENT
 from gostore.services.fs.rest.problems import BEGUN, SHARED, HttpStatusError, problem
 from gostore.services.fs.rest.reading import ReadHandler
 from gostore.services.fs.rest.writing import WriteHandler
@@ -79,8 +79,8 @@ class RestServer:
         self._tokens = {rest_token(secret, config.rest.token).encode() for secret in secrets}
         self._runner: web.ServerRunner | None = None
         self._server: BoundedServer
-        self.sources: watching.Sources = {"fs": fs.statistics, "fs_held": fs.status}
-        self.alarms: watching.Alarms = dict
+        self.sources: monitoring.Sources = {"fs": fs.statistics, "fs_held": fs.status}
+        self.alarms: monitoring.Alarms = dict
         """A function that returns the metrics intended for alerting. The node sets it."""
         self.port = 0
 
@@ -163,12 +163,12 @@ class RestServer:
         reads = request.method in {"GET", "HEAD"}
         part = request.rel_url.query.get("part") if reads else None
         if part == "health":
-            return watching.health(self._env)
+            return monitoring.health(self._env)
         if part == "ready":
-            return await watching.ready(self._env, self._fs)
+            return await monitoring.ready(self._env, self._fs)
         self._authorize(request, reads)
         if part == "metrics":
-            return watching.metrics(self._env, self.alarms, self.sources)
+            return monitoring.metrics(self._env, self.alarms, self.sources)
         if part == "openapi":
             return web.json_response(DOCUMENT)
         path = paths.from_bytes(unquote_to_bytes(request.rel_url.raw_path))

@@ -1,0 +1,443 @@
+"""A node's local chunks: immutable blocks of file content, named by their SHA-256 and placed by the hash ring.
+
+:class:`LocalChunks` manages this node's chunks and protects them from unsafe removal. :class:`ChunkService` exposes it
+to other nodes as remote functions. The code that stores chunks on their owners and fetches them is in
+:mod:`gostore.services.fs.content.replicas`.
+
+When a chunk may be removed
+---------------------------
+
+A copy is removed for only two reasons: nothing references the chunk (:mod:`gostore.services.fs.maintenance.gc`), or
+this node does not own it and all owners hold it (:mod:`gostore.services.fs.maintenance.repair`). Both decisions rest on
+replies from other nodes, which may be stale because a writer may have started to rely on this copy since.
+
+Therefore a put or a successful *pin* ("I rely on your copy") *touches* the chunk, which stamps it with the next value
+of a counter. Before a remover queries other nodes, it takes a *mark*, the counter's current value. The removal is
+rejected if the chunk was touched after the mark. This check and the start of the removal are atomic. From then on the
+chunk counts as missing, and a put waits for the removal to finish and then stores the chunk again. A chunk that is
+being copied to another node (*lent*) is not removed either, and is touched when the copy ends. Otherwise a garbage
+collection could remove it and miss the copy in flight.
+
+Membership views also protect chunks, because db reads may be stale while nodes have different views (a deposed leader
+may not know it yet). A sweep belongs to one view, and nodes with another view reject it. A node that has served a
+request from a newer view than its own is *behind*, and removes nothing until it has caught up.
+
+The protocol uses no clock and no persistent state. Marks from an earlier incarnation are rejected, and a mark taken
+after a restart is newer than every touch before it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import re
+from bisect import bisect_left
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, Final, NamedTuple, Protocol
+
+from gostore.comm import Call, Reply, remote, service
+from gostore.core.errors import BadRequest, Corrupt, Fenced, NotFound
+from gostore.env import Env
+from gostore.services.fs.cluster_interfaces import ViewSource
+
+KEYS_MAX: Final = 4096
+"""Maximum number of chunk keys in one message. Each key takes 66 bytes."""
+
+ANSWER_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Maximum total size of the chunks that one ``get_all`` reply contains."""
+
+_KEY = re.compile(r"[0-9a-f]{64}")
+
+
+class Blobs(Protocol):
+    """The interface of a node's local blob store (:mod:`gostore.storage.blobs`) that the file system uses."""
+
+    async def put(self, key: str, data: bytes) -> bool: ...
+    def get(self, key: str) -> bytes: ...
+    def has(self, key: str) -> bool: ...
+    def size(self, key: str) -> int: ...
+    def keys(self) -> Iterator[str]: ...
+    async def remove(self, key: str) -> bool: ...
+    def statistics(self) -> Mapping[str, int]: ...
+    def refuses(self) -> str: ...
+    def spare_bytes(self) -> int | None: ...
+
+
+def checked_key(key: Any) -> str:
+    if isinstance(key, str) and _KEY.fullmatch(key):
+        return key
+    raise BadRequest(f"chunk = {key!r:.100}: expected a sha256, 64 hexadecimal digits")
+
+
+class LocalChunks:
+    """Manages the chunks stored on this node, and rejects removals that race with a put, a pin or a copy.
+
+    Other components set three callbacks. ``on_stored`` receives the key of each new chunk, and whether its sender has a
+    different view (:mod:`gostore.services.fs.maintenance.repair`). ``on_corrupt`` receives the key of a corrupt chunk
+    (:mod:`gostore.services.fs.maintenance.corruption_repair`). ``on_loose`` requests a garbage collection
+    (:mod:`gostore.services.fs.maintenance.gc`). It is called when a chunk that was to be removed during its put has
+    been stored, and when a chunk arrives from a node that collections do not query.
+    """
+
+    def __init__(self, env: Env, blobs: Blobs, epoch: Callable[[], int]) -> None:
+        """Wrap the blob store ``blobs``. The function ``epoch`` returns the epoch of this node's current view."""
+        self._env = env
+        self._blobs = blobs
+        self._epoch = epoch
+        self._heard = 0
+        self._counter = 0
+        # Chunk key -> counter value at its last touch. Only held chunks appear, so the blob store bounds the size.
+        self._touched: dict[str, int] = {}
+        self._leaving: dict[str, asyncio.Future[None]] = {}
+        self._lent: dict[str, int] = {}
+        self._arriving: dict[str, int] = {}
+        self._loose: dict[str, None] = {}
+        self.on_stored: Callable[[str, bool], None] = lambda _key, _outdated: None
+        self.on_corrupt: Callable[[str], None] = lambda _key: None
+        self.on_loose: Callable[[], None] = lambda: None
+        self.removed = 0
+        self.moved = 0
+
+    def mark(self) -> int:
+        """Return the current touch counter. A removal with this mark fails only if the chunk is touched later."""
+        return self._counter
+
+    def heard(self, epoch: int) -> None:
+        """Record that this node has served a request from a node whose view has the epoch ``epoch``."""
+        self._heard = max(self._heard, epoch)
+
+    @property
+    def behind(self) -> bool:
+        """Whether this node has served a request from a node with a newer view than its own."""
+        return self._heard > self._epoch()
+
+    def _touch(self, key: str) -> None:
+        self._counter += 1
+        self._touched[key] = self._counter
+
+    def has(self, key: str) -> bool:
+        return key not in self._leaving and self._blobs.has(key)
+
+    def pin(self, key: str) -> bool:
+        """Protect a chunk from all removals whose mark was taken earlier. Return False if it is not held here."""
+        if not self.has(key):
+            return False
+        self._touch(key)
+        return True
+
+    @contextmanager
+    def lent(self, key: str) -> Iterator[None]:
+        """Protect a chunk from removal while it is copied to another node, and pin it when the context exits."""
+        try:
+            with _counted(self._lent, key):
+                yield
+        finally:
+            self.pin(key)
+
+    def keys(self, *, arriving: bool = False) -> list[str]:
+        """Return the sorted keys of the chunks held here. With ``arriving``, include those being stored."""
+        names = self._blobs.keys()
+        held = [key for key in names if key not in self._leaving]
+        return sorted({*held, *self._arriving}) if arriving and self._arriving else held
+
+    def size(self, key: str) -> int:
+        return self._blobs.size(key)
+
+    def disk(self) -> dict[str, Any]:
+        """Return the state of the disk: ``free_bytes`` (None if unlimited) and ``refuses``.
+
+        ``refuses`` is the reason why new chunks are rejected, or an empty string if they are accepted.
+        """
+        return {"free_bytes": self._blobs.spare_bytes(), "refuses": self._blobs.refuses()}
+
+    def figures(self) -> tuple[int, int]:
+        """Return the number of chunks held here and their total size in bytes."""
+        statistics = self._blobs.statistics()
+        return statistics["blobs"], statistics["bytes"]
+
+    async def put(self, key: str, data: bytes, epoch: int | None = None) -> bool:
+        """Store a chunk durably, replacing a corrupt copy. Return False if it was already here.
+
+        ``epoch`` is the epoch of the sender's view. Raises ``Corrupt`` if ``key`` does not match ``data``, and
+        ``Unavailable`` if the disk is full or fails.
+        """
+        epoch = self._epoch() if epoch is None else epoch
+        try:
+            with _counted(self._arriving, key):
+                while (leaving := self._leaving.get(key)) is not None:
+                    await asyncio.shield(leaving)
+                self._touch(key)
+                new = await self._blobs.put(key, data)
+        finally:
+            if key in self._loose and key not in self._arriving:
+                del self._loose[key]
+                self.on_loose()
+        if new:
+            self._env.events.publish("chunk_stored", chunk=key, bytes=len(data))
+            self.on_stored(key, epoch != self._epoch())
+        return new
+
+    def get(self, key: str) -> bytes:
+        """Return a whole chunk after verifying its checksum.
+
+        Raises ``NotFound``, or ``Corrupt`` for a corrupt chunk, which is then scheduled for repair.
+        """
+        if not self.has(key):
+            raise NotFound(f"{self._env.name} does not hold the chunk {key}")
+        try:
+            return self._blobs.get(key)
+        except Corrupt:
+            self.on_corrupt(key)
+            raise
+
+    def is_intact(self, key: str) -> bool:
+        """Return whether the chunk is here and passes its checksum. A corrupt chunk is scheduled for repair."""
+        try:
+            self.get(key)
+        except (NotFound, Corrupt):
+            return False
+        return True
+
+    async def remove(self, key: str, mark: int, *, moved: bool = False) -> bool:
+        """Remove a chunk if that is safe, and return whether it was removed.
+
+        Returns False if the chunk is not here, is lent or was touched after ``mark``, or if this node is behind.
+        ``moved`` means that the chunk is removed because its owners have it. Such a removal is counted when it starts,
+        because the chunk is no longer listed from then on.
+        """
+        if key in self._arriving:
+            self._loose[key] = None
+        if not self.has(key) or key in self._lent or self._touched.get(key, 0) > mark or self.behind:
+            return False
+        self.moved += moved
+        with self._gone(key):
+            await self._blobs.remove(key)
+            self._touched.pop(key, None)
+        self.removed += 1
+        return True
+
+    async def replace(self, key: str, data: bytes) -> None:
+        """Replace a corrupt copy with the verified ``data``. If storing fails, the corrupt copy remains."""
+        if not self.has(key):
+            return
+        with self._gone(key):
+            await self._blobs.put(key, data)
+
+    @contextmanager
+    def _gone(self, key: str) -> Iterator[None]:
+        """Treat the chunk as missing inside this context, and make puts of it wait until the context exits."""
+        done = self._leaving[key] = asyncio.get_running_loop().create_future()
+        try:
+            yield
+        finally:
+            del self._leaving[key]
+            done.set_result(None)
+
+
+@contextmanager
+def _counted(counts: dict[str, int], key: str) -> Iterator[None]:
+    """Increment the reference count ``counts[key]`` for the duration of the context."""
+    counts[key] = counts.get(key, 0) + 1
+    try:
+        yield
+    finally:
+        counts[key] -= 1
+        if not counts[key]:
+            del counts[key]
+
+
+class CollectionMark(NamedTuple):
+    """A marker of one node's chunk state, taken when a garbage collection starts and checked by its sweep.
+
+    ``epoch`` and ``digest`` identify the node's view. ``number`` is its touch counter (see :meth:`LocalChunks.mark`).
+    ``moved`` counts the copies that the node has removed since it started because their owners have them.
+    """
+
+    epoch: int
+    digest: int
+    incarnation: int
+    number: int
+    moved: int
+
+    @classmethod
+    def from_wire(cls, wire: list[int]) -> CollectionMark:
+        return cls(*wire[: len(cls._fields)])
+
+
+@service("chunks")
+class ChunkService:
+    """The ``chunks`` RPC service, through which other nodes store, read, pin and remove this node's chunks.
+
+    It is separate from ``fs`` and calls no other node, so it can always reply, however many ``fs`` requests are waiting
+    for chunks. ``intent_known`` reports whether this node still works on an intent
+    (:mod:`gostore.services.fs.content.intents`). ``consider`` makes repair examine a chunk's copies. For ``lost``, see
+    :meth:`gostore.services.fs.maintenance.corruption_repair.Healer.known`.
+    """
+
+    def __init__(
+        self,
+        env: Env,
+        holder: LocalChunks,
+        cls: ViewSource,
+        incarnation: int,
+        intent_known: Callable[[str], bool],
+        consider: Callable[[str], None],
+        lost: Callable[[bool], Awaitable[list[str]]],
+    ) -> None:
+        self._env = env
+        self._holder = holder
+        self._cls = cls
+        self._incarnation = incarnation
+        self._intent_known = intent_known
+        self._consider = consider
+        self._lost = lost
+
+    @remote
+    async def put(self, call: Call, key: str, repair: bool = False) -> bool:
+        """Durably store the call's data as the chunk ``key``. Return False if it was already here."""
+        self._holder.heard(call.epoch)
+        new = await self._holder.put(checked_key(key), bytes(call.data), call.epoch)
+        if new and repair:
+            self._env.events.publish("chunk_copied", chunk=key, source=call.source, bytes=len(call.data))
+            if call.source not in self._cls.view.online:
+                # the chunk may have been collected everywhere else while the sender was offline
+                self._holder.on_loose()
+        return new
+
+    @remote
+    async def put_all(self, call: Call, keys: list[str], sizes: list[int]) -> None:
+        """Store several chunks like :meth:`put`. Their bytes are concatenated in the call's data.
+
+        All chunks are attempted before the first error is raised.
+        """
+        self._holder.heard(call.epoch)
+        checked = _bounded(keys)
+        if len(checked) != len(sizes) or min(sizes, default=0) < 0 or sum(sizes) != len(call.data):
+            raise BadRequest(f"expected {len(keys)} chunks of {sum(sizes)} bytes in total, but got {len(call.data)}")
+        ends = list(itertools.accumulate(sizes, initial=0))
+        puts = [
+            self._holder.put(key, bytes(call.data[start:end]), call.epoch)
+            for key, (start, end) in zip(checked, itertools.pairwise(ends), strict=True)
+        ]
+        for result in await asyncio.gather(*puts, return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
+
+    @remote
+    async def get(self, call: Call, key: str, offset: int, size: int) -> Reply:
+        """Return a byte range of a chunk after verifying the whole chunk. Raises ``NotFound`` or ``Corrupt``."""
+        data = self._holder.get(checked_key(key))
+        return Reply(len(data), memoryview(data)[offset : offset + size])
+
+    @remote
+    async def get_all(self, call: Call, keys: list[str]) -> Reply:
+        """Return several whole chunks: their sizes as the reply's value, and their concatenated bytes as its data.
+
+        The size is -1 for a chunk that is missing or corrupt, or that would take the reply beyond 4 MiB.
+        """
+        contents: list[bytes] = []
+        sizes: list[int] = []
+        budget = ANSWER_SIZE_BYTES_MAX
+        for key in _bounded(keys):
+            try:
+                data = self._holder.get(key) if self._holder.has(key) and self._holder.size(key) <= budget else None
+            except (NotFound, Corrupt):
+                data = None
+            sizes.append(-1 if data is None else len(data))
+            if data is not None:
+                contents.append(data)
+                budget -= len(data)
+        return Reply(sizes, b"".join(contents))
+
+    @remote
+    async def has(self, call: Call, keys: list[str]) -> list[bool]:
+        """Return whether each chunk is here. Unlike :meth:`pin`, this does not protect them from removal."""
+        return [self._holder.has(key) for key in _bounded(keys)]
+
+    @remote
+    async def pin(self, call: Call, keys: list[str]) -> list[Any]:
+        """Protect the chunks held here from removals with an earlier mark.
+
+        Returns ``[epoch, digest, [held, ...]]``: the version of this node's view, and whether each chunk is held.
+        """
+        self._holder.heard(call.epoch)
+        held = [self._holder.pin(key) for key in _bounded(keys)]
+        return [*self._cls.view.version, held]
+
+    @remote
+    async def verify(self, call: Call, keys: list[str]) -> list[bool]:
+        """Read each chunk now, and return whether it is present and intact. Corrupt ones are scheduled for repair."""
+        intact = []
+        for key in _bounded(keys):
+            intact.append(self._holder.is_intact(key))
+            await asyncio.sleep(0)  # let other requests run
+        return intact
+
+    @remote
+    async def names(self, call: Call, start: str = "", limit: int = KEYS_MAX, arriving: bool = False) -> list[str]:
+        """Return one page of the sorted keys of the chunks held here, beginning at ``start``.
+
+        A page with fewer than ``limit`` keys is the last. ``arriving`` includes the chunks that are being stored.
+        """
+        keys = self._holder.keys(arriving=arriving)
+        first = bisect_left(keys, start)
+        return keys[first : first + min(max(limit, 1), KEYS_MAX)]
+
+    @remote
+    async def mark(self, call: Call) -> list[int]:
+        """Return this node's current :class:`CollectionMark`, which a garbage collection later passes to
+        :meth:`sweep`.
+        """
+        return [*CollectionMark(*self._cls.view.version, self._incarnation, self._holder.mark(), self._holder.moved)]
+
+    @remote
+    async def sweep(self, call: Call, epoch: int, digest: int, incarnation: int, mark: int, keys: list[str]) -> Any:
+        """Remove chunks that a garbage collection found to be unreferenced after it took the mark.
+
+        Chunks touched since the mark are kept. Returns ``[chunks removed, bytes removed]``. Raises ``Fenced`` if the
+        mark belongs to another incarnation or view.
+        """
+        if incarnation != self._incarnation or (epoch, digest) != self._cls.view.version:
+            raise Fenced(
+                f"the mark is of incarnation {incarnation} and epoch {epoch}; "
+                f"this node has incarnation {self._incarnation} and epoch {self._cls.view.epoch}"
+            )
+        removed = size_bytes = 0
+        for key in _bounded(keys):
+            size = self._holder.size(key) if self._holder.has(key) else 0
+            if await self._holder.remove(key, mark):
+                removed += 1
+                size_bytes += size
+                self._env.events.publish("chunk_collected", chunk=key)
+        return [removed, size_bytes]
+
+    @remote
+    async def intents(self, call: Call, keys: list[str]) -> Any:
+        """Return, for each write intent in ``keys``, whether this node is still working on it."""
+        return [self._intent_known(key) for key in keys[:KEYS_MAX]]
+
+    @remote
+    async def spread(self, call: Call, keys: list[str]) -> None:
+        """Schedule repair of these chunks, which this node holds but some of their owners lack."""
+        for key in _bounded(keys):
+            self._consider(key)
+
+    @remote
+    async def lost(self, call: Call, all: bool = False) -> list[str]:
+        """Return the keys (at most ``KEYS_MAX``) of chunks that are corrupt here and intact on no member.
+
+        With ``all``, also return corrupt chunks that may still be repaired.
+        """
+        return (await self._lost(all))[:KEYS_MAX]
+
+    @remote
+    async def suspect(self, call: Call, key: str) -> None:
+        """Verify this node's copy of a chunk that a reader suspects is corrupt, and repair it if so."""
+        self._holder.is_intact(checked_key(key))
+
+
+def _bounded(keys: Sequence[Any]) -> list[str]:
+    if len(keys) > KEYS_MAX:
+        raise BadRequest(f"{len(keys)} chunks in one message; allowed are {KEYS_MAX}")
+    return [checked_key(key) for key in keys]

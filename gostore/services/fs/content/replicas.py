@@ -1,0 +1,489 @@
+"""Chunk replication: quorum writes to a chunk's owners, and verified reads from any node that holds it."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import hashlib
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+from gostore.cluster.members import NodeState
+from gostore.core.errors import Corrupt, GoStoreError, NotFound, Unavailable, UnknownFunction
+from gostore.env import Env
+from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
+from gostore.services.fs.content.chunks import KEYS_MAX, LocalChunks
+from gostore.services.fs.header import Chunk
+
+PUT_TIMEOUT_S: Final = 4.0
+"""Timeout in seconds for storing one chunk on an owner's disk."""
+VERIFY_TIMEOUT_S: Final = 10.0
+"""Timeout in seconds for an owner to read and verify a batch of its chunks."""
+FETCH_TIMEOUT_S: Final = 2.0
+"""Timeout in seconds for fetching a chunk from one holder, after which the next holder is tried."""
+SEARCH_AGAIN_S: Final = 0.2
+"""Seconds to wait before searching a second time for a chunk that no node returned."""
+ASK_TIMEOUT_S: Final = 0.5
+"""Timeout in seconds for querying which chunks a node holds. It is short because a user is waiting."""
+STORE_ATTEMPTS_MAX: Final = 5
+"""Maximum number of rounds for storing chunks on a majority of their owners, each with the then current view.
+
+With the pauses between them, the rounds take about three seconds.
+"""
+STORE_BACK_OFF_S: Final = 0.2
+"""Initial backoff in seconds between rounds of storing chunks. It doubles after each round."""
+STRAGGLER_S: Final = (0.25, 1.0)
+"""Minimum and maximum seconds to wait for the slowest owners once a majority has stored the chunks.
+
+Within these bounds, the wait is four times as long as the majority took. Suspected owners are not waited for. A longer
+wait slows writes after a node failure; a shorter one leaves more copies to repair.
+"""
+SPREAD_PAUSE_S: Final = (0.5, 30.0)
+"""Initial and maximum backoff, in seconds, between attempts to notify a holder of an under-replicated chunk."""
+PIN_FIRST_BYTES: Final = 256 * 1024
+"""Size above which a writer first queries an owner for the chunks that it already holds, to avoid resending them."""
+
+MESSAGE_SIZE_BYTES: Final = 256 * 1024
+"""Maximum size of a message that batches several small chunks for one node.
+
+A higher value needs fewer messages. With a lower value each message reaches the disk sooner, so a busy node is not
+mistaken for a failed one.
+"""
+
+CHUNK_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
+"""The largest allowed value of the setting ``fs.chunk_size_bytes``."""
+
+
+class Replicas:
+    """Stores chunks on a majority of their owners, and fetches verified chunks from any node that holds them."""
+
+    def __init__(self, env: Env, peers: Peers, cls: ViewSource, holder: LocalChunks) -> None:
+        self._env = env
+        self._peers = peers
+        self._cls = cls
+        self._holder = holder
+        self.on_abandoned: Callable[[], None] = lambda: None
+        """A callback that is invoked when a chunk put is abandoned although it may still reach its target."""
+
+    # --- storing
+
+    async def store(self, pieces: Sequence[tuple[Chunk, bytes]], *, wanted: Callable[[], bool] = lambda: True) -> None:
+        """Store each chunk durably on a majority of its owners. Repair later creates the remaining copies.
+
+        An intent or a header must already reference the chunks. ``wanted`` is called before each retry, and aborts the
+        write by returning False. Raises ``Unavailable`` (definite).
+        """
+        refusals: dict[str, GoStoreError] = {}
+        for attempt in range(STORE_ATTEMPTS_MAX):
+            if attempt:
+                await asyncio.sleep(STORE_BACK_OFF_S * 2 ** (attempt - 1))
+                if not wanted():
+                    raise Unavailable("the write was aborted")
+            pieces = await self._store_round(pieces, refusals)
+            if not pieces:
+                return
+            if refusals and all(error.details.get("full") for error in refusals.values()):
+                break  # fail fast: the client retries the write, and must get the reason before its deadline
+        reasons = "".join(f"; {node}: {error.message}" for node, error in sorted(refusals.items()))
+        raise Unavailable(
+            f"{len(pieces)} chunks could not be stored on a majority of their owners in {attempt + 1} rounds; "
+            f"nothing was written, try again{reasons}"
+        )
+
+    async def hold(self, chunks: Iterable[Chunk]) -> None:
+        """Pin existing chunks on a majority of their owners, storing them again where necessary.
+
+        This gives reused chunks the guarantee that :meth:`store` gives new ones. An intent must reference them. Raises
+        ``Unavailable``.
+        """
+        wanted = list({chunk.key: chunk for chunk in chunks}.values())
+        for first in range(0, len(wanted), KEYS_MAX):
+            view = self._cls.view
+            batch = wanted[first : first + KEYS_MAX]
+            owners = {chunk.key: owners_of(view, chunk.key) for chunk in batch}
+            keys_by_owner: dict[str, list[str]] = {}
+            for key, names in owners.items():
+                for name in names:
+                    keys_by_owner.setdefault(name, []).append(key)
+            jobs = [functools.partial(self._pin_on, name, keys) for name, keys in keys_by_owner.items()]
+            held: dict[str, list[str]] = {chunk.key: [] for chunk in batch}
+            for name, keys in zip(keys_by_owner, await gather_bounded(jobs), strict=True):
+                for key in keys:
+                    held[key].append(name)
+            moved = self._cls.view.version != view.version
+            lacking: dict[str, list[str]] = {}
+            for chunk in batch:
+                holders = held[chunk.key]
+                if len(holders) <= len(owners[chunk.key]) // 2:
+                    await self.store([(chunk, await self.fetch(chunk))])
+                elif moved or len(holders) < len(owners[chunk.key]):
+                    lacking[chunk.key] = holders
+            self._spread_later(lacking)
+
+    async def _pin_on(self, node: str, keys: Sequence[str]) -> list[str]:
+        """Pin chunks on ``node``, and return the keys of those that it holds (none if it does not reply)."""
+        if node == self._peers.name:
+            return [key for key in keys if self._holder.pin(key)]
+        try:
+            held = (await self._peers.call(node, "chunks", "pin", list(keys), timeout_s=PUT_TIMEOUT_S)).value[2]
+        except GoStoreError as error:
+            self._env.log.info("chunks on %s: %s", node, error)
+            return []
+        return [key for key, there in zip(keys, held, strict=True) if there]
+
+    async def _store_round(
+        self, pieces: Sequence[tuple[Chunk, bytes]], refusals: dict[str, GoStoreError]
+    ) -> list[tuple[Chunk, bytes]]:
+        """Send the chunks to their owners in the current view, and return those that did not reach a majority.
+
+        ``refusals`` is updated with the latest error from each node.
+        """
+        view = self._cls.view
+        owners = {chunk.key: owners_of(view, chunk.key) for chunk, _ in pieces}
+        plan: dict[str, dict[str, bytes]] = {}
+        for chunk, data in pieces:
+            for owner in owners[chunk.key]:
+                plan.setdefault(owner, {})[chunk.key] = data
+        acks: dict[str, list[str]] = {key: [] for key in owners}
+
+        def lacking() -> list[str]:
+            return [key for key, names in owners.items() if not names or len(acks[key]) <= len(names) // 2]
+
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        tasks: dict[asyncio.Task[None], str] = {}
+        try:
+            for node, wanted in plan.items():
+                store = self._store_on(node, wanted, acks, refusals)
+                tasks[self._env.tasks.start(store, name=f"store chunks on {node}")] = node
+            waiting: Iterable[asyncio.Task[None]] = tasks
+            while waiting and lacking():
+                _, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+            suspected = self._cls.suspected()
+            if late := [task for task, node in tasks.items() if not task.done() and node not in suspected]:
+                least_s, most_s = STRAGGLER_S
+                await asyncio.wait(late, timeout=min(max(least_s, 4 * (loop.time() - started_s)), most_s))
+        finally:
+            for task in tasks:
+                task.cancel()
+        missing = lacking()
+        moved = self._cls.view.version != view.version  # the owners may have changed
+        self._spread_later(
+            {
+                key: names
+                for key, names in acks.items()
+                if key not in missing and (moved or len(names) < len(owners[key]))
+            }
+        )
+        return [(chunk, data) for chunk, data in pieces if chunk.key in missing]
+
+    def _spread_later(self, holders: Mapping[str, Sequence[str]]) -> None:
+        """Request, in the background, that holders copy these chunks to the owners that lack them.
+
+        Chunks with the same holders share one request.
+        """
+        for names, keys in group_by_holders(holders):
+            self._env.tasks.start(self._spread(keys, names), name="spread chunks")
+
+    async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
+        """Retry :meth:`spread_now` with backoff until a holder replies or the view changes."""
+        version, pause_s = self._cls.view.version, SPREAD_PAUSE_S[0]
+        while not await self.spread_now(keys, names) and self._cls.view.version == version:
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, SPREAD_PAUSE_S[1])
+
+    async def spread_now(self, keys: Sequence[str], names: Sequence[str]) -> bool:
+        """Request one of the holders ``names`` to repair these under-replicated chunks (at most ``KEYS_MAX``).
+
+        Returns whether any holder replied.
+        """
+        for name in names:
+            try:
+                await self._peers.call(name, "chunks", "spread", list(keys), timeout_s=PUT_TIMEOUT_S)
+            except GoStoreError as error:
+                self._env.log.info("%d chunks lack copies, and %s cannot be notified: %s", len(keys), name, error)
+            else:
+                return True
+        return False
+
+    async def _store_on(
+        self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]], refusals: dict[str, GoStoreError]
+    ) -> None:
+        """Store chunks on one node and record each success in ``acks``. Stop at the first failure."""
+        try:
+            if node == self._peers.name:
+
+                async def keep(key: str) -> None:
+                    await self._holder.put(key, wanted[key])
+                    acks[key].append(node)
+
+                await gather_bounded([functools.partial(keep, key) for key in wanted])
+                refusals.pop(node, None)
+                return
+            held: list[bool] = [False] * len(wanted)
+            if sum(map(len, wanted.values())) > PIN_FIRST_BYTES:
+                reply = await self._peers.call(node, "chunks", "pin", list(wanted), timeout_s=PUT_TIMEOUT_S)
+                held = reply.value[2]
+            lacking: dict[str, bytes] = {}
+            for (key, data), there in zip(wanted.items(), held, strict=True):
+                if there and await self._intact_on(node, key):
+                    acks[key].append(node)
+                else:
+                    lacking[key] = data
+            for batch in _in_messages(lacking):
+                await self._put_some_on(node, batch)
+                for key in batch:
+                    acks[key].append(node)
+            refusals.pop(node, None)
+        except GoStoreError as error:
+            refusals[node] = error
+            self._env.log.info("chunks for %s: %s", node, error)
+
+    async def intact_on(self, node: str, keys: Sequence[str]) -> list[str]:
+        """Have ``node`` read and verify these chunks, and return the intact ones (none if it does not reply)."""
+        if node == self._peers.name:
+            return list(filter(self._holder.is_intact, keys))
+        try:
+            try:
+                intact = (
+                    await self._peers.call(node, "chunks", "verify", list(keys), timeout_s=VERIFY_TIMEOUT_S)
+                ).value
+            except UnknownFunction:  # the node runs an earlier release
+                intact = [await self._intact_on(node, key) for key in keys]
+        except GoStoreError as error:
+            self._env.log.info("chunks on %s: %s", node, error)
+            return []
+        return [key for key, there in zip(keys, intact, strict=True) if there]
+
+    async def _intact_on(self, node: str, key: str) -> bool:
+        """Return whether a node's copy of a chunk is intact. Even an empty read makes it verify the whole chunk."""
+        try:
+            await self._peers.call(node, "chunks", "get", key, 0, 0, timeout_s=PUT_TIMEOUT_S)
+        except (NotFound, Corrupt):
+            return False
+        return True
+
+    async def _put_some_on(self, node: str, batch: Mapping[str, bytes]) -> None:
+        """Store several chunks on another node with one message. Raises the same errors as :meth:`put_on`."""
+        sizes, data = [len(data) for data in batch.values()], b"".join(batch.values())
+        with self._abandoning():
+            await self._peers.call(node, "chunks", "put_all", list(batch), sizes, data=data, timeout_s=PUT_TIMEOUT_S)
+
+    async def put_on(self, node: str, key: str, data: bytes, *, timeout_s: float, repair: bool = False) -> None:
+        """Store one chunk on another node. Raises the node's error, or ``Timeout``.
+
+        A request that timed out may still arrive, even after the chunk's file was deleted and all garbage collections
+        have finished. Later requests to that node identify the abandoned ones (see :mod:`gostore.comm.calls`), which it
+        then drops. Another collection must therefore follow.
+        """
+        with self._abandoning():
+            await self._peers.call(node, "chunks", "put", key, repair, data=data, timeout_s=timeout_s)
+
+    @contextmanager
+    def _abandoning(self) -> Iterator[None]:
+        """Call ``on_abandoned`` if the put in this context ends with an unknown outcome (see :meth:`put_on`)."""
+        try:
+            yield
+        except BaseException as error:  # including cancellation
+            if not (isinstance(error, GoStoreError) and error.definite):
+                self.on_abandoned()
+            raise
+
+    # --- fetching
+
+    async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
+        """Return the bytes from ``low`` up to ``high`` of a chunk, from the first node that has an intact copy.
+
+        The local copy is tried first, then the owners in preference order, then any other holder. Raises
+        ``Unavailable``, or ``Corrupt`` if no member of the cluster has an intact copy.
+        """
+        high = chunk.size if high is None else high
+        if self._holder.has(chunk.key):
+            try:
+                return self._holder.get(chunk.key)[low:high]
+            except (Corrupt, NotFound):
+                pass  # the copy is being healed; other nodes have the chunk
+        return await self._search_twice(chunk.key, low, high - low, chunk.size)
+
+    async def fetch_some(self, chunks: Sequence[Chunk]) -> dict[str, bytes]:
+        """Fetch whole chunks with one call each to as few owners as possible, and return their bytes by key.
+
+        A chunk that no owner returns is omitted.
+        """
+        view = self._cls.view
+        wanted = {chunk.key: chunk for chunk in chunks}
+        fetched: dict[str, bytes] = {}
+        for key in wanted:
+            if self._holder.has(key):
+                try:
+                    fetched[key] = self._holder.get(key)
+                except (Corrupt, NotFound):
+                    continue  # the copy is being healed; other nodes have the chunk
+        tried: dict[str, None] = {self._peers.name: None}
+        while len(fetched) < len(wanted):
+            plan: dict[str, list[str]] = {}
+            for key in [key for key in wanted if key not in fetched]:
+                owners = [name for name in owners_of(view, key) if name not in tried]
+                if owners:
+                    plan.setdefault(next((name for name in owners if name in plan), owners[0]), []).append(key)
+            if not plan:
+                break
+            tried |= dict.fromkeys(plan)
+            jobs = [functools.partial(self._fetch_all_from, name, keys, fetched) for name, keys in plan.items()]
+            await gather_bounded(jobs)
+        return fetched
+
+    async def _fetch_all_from(self, name: str, keys: Sequence[str], fetched: dict[str, bytes]) -> None:
+        """Fetch several chunks from the node ``name``, and add those with a correct checksum to ``fetched``."""
+        try:
+            reply = await self._peers.call(name, "chunks", "get_all", list(keys), timeout_s=FETCH_TIMEOUT_S)
+        except GoStoreError:
+            return
+        offset = 0
+        for key, size in zip(keys, reply.value, strict=True):
+            if size < 0:
+                continue
+            data = bytes(reply.data[offset : offset + size])
+            offset += size
+            if hashlib.sha256(data).hexdigest() == key:
+                fetched[key] = data
+            else:
+                self._peers.cast(name, "chunks", "suspect", key)
+
+    async def fetch_whole(self, key: str) -> bytes:
+        """Fetch and verify a whole chunk of unknown size from another node. Raises the errors of :meth:`fetch`."""
+        return await self._search_twice(key, 0, CHUNK_SIZE_BYTES_MAX, None)
+
+    async def _search_twice(self, key: str, offset: int, size: int, chunk_size: int | None) -> bytes:
+        """Search the cluster for a chunk, and retry once if it is not found, because repair may have just moved it."""
+        try:
+            return await self._search(key, offset, size, chunk_size)
+        except Corrupt:
+            await asyncio.sleep(SEARCH_AGAIN_S)
+            return await self._search(key, offset, size, chunk_size)
+
+    async def _search(self, key: str, offset: int, size: int, chunk_size: int | None) -> bytes:
+        view = self._cls.view
+        owners = [name for name in owners_of(view, key) if name != self._peers.name]
+        silent: list[str] = []
+        damaged = [self._peers.name] if self._holder.has(key) else []
+        for name in owners:
+            data = await self._fetch_from(name, key, offset, size, chunk_size, silent, damaged)
+            if data is not None:
+                return data
+        others = [name for name in view.online if name not in owners and name != self._peers.name]
+        for name in await self._who_has(key, others, silent):
+            data = await self._fetch_from(name, key, offset, size, chunk_size, silent, damaged)
+            if data is not None:
+                return data
+        offline = [
+            name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT
+        ]
+        if silent := sorted({*silent, *offline}):
+            raise Unavailable(
+                f"no online node returned the chunk {key}; no answer from {', '.join(silent)}: "
+                "start the nodes that are down, or try again"
+            )
+        raise Corrupt(
+            f"no node has an intact copy of the chunk {key}; nodes with a damaged copy: {', '.join(damaged) or 'none'}",
+            chunk=key,
+            nodes=sorted(damaged),
+        )
+
+    async def _fetch_from(
+        self,
+        name: str,
+        key: str,
+        offset: int,
+        size: int,
+        chunk_size: int | None,
+        silent: list[str],
+        damaged: list[str],
+    ) -> bytes | None:
+        """Fetch a chunk range from one node. On failure, return None and update ``silent`` or ``damaged``.
+
+        A whole chunk is verified here; a partial range is verified only by its holder.
+        """
+        try:
+            reply = await self._peers.call(name, "chunks", "get", key, offset, size, timeout_s=FETCH_TIMEOUT_S)
+        except NotFound:
+            return None
+        except Corrupt:
+            damaged.append(name)
+            return None
+        except GoStoreError:
+            silent.append(name)
+            return None
+        data = bytes(reply.data)
+        whole = chunk_size is None or size == chunk_size
+        right = hashlib.sha256(data).hexdigest() == key if whole else len(data) == size
+        if not right:
+            damaged.append(name)
+            self._peers.cast(name, "chunks", "suspect", key)
+            return None
+        return data
+
+    async def holders(self, keys: Sequence[str]) -> dict[str, list[str]]:
+        """Return, for each chunk, the online nodes that hold it. Nodes that do not reply promptly are omitted."""
+        holders: dict[str, list[str]] = {key: [] for key in keys}
+        names = self._cls.view.online if keys else ()
+
+        async def ask(name: str) -> list[bool]:
+            held: list[bool] = []
+            for first in range(0, len(keys), KEYS_MAX):
+                batch = list(keys[first : first + KEYS_MAX])
+                try:
+                    held += (await self._peers.call(name, "chunks", "has", batch, timeout_s=ASK_TIMEOUT_S)).value
+                except GoStoreError:
+                    break
+            return held
+
+        for name, held in zip(
+            names,
+            await gather_bounded([functools.partial(ask, name) for name in names]),
+            strict=True,
+        ):
+            for key, has in zip(keys, held, strict=False):
+                if has:
+                    holders[key].append(name)
+        return holders
+
+    async def _who_has(self, key: str, names: Sequence[str], silent: list[str]) -> list[str]:
+        async def ask(name: str) -> bool:
+            try:
+                reply = await self._peers.call(name, "chunks", "has", [key], timeout_s=FETCH_TIMEOUT_S)
+            except GoStoreError:
+                silent.append(name)
+                return False
+            return bool(reply.value[0])
+
+        answers = await gather_bounded([functools.partial(ask, name) for name in names])
+        return [name for name, has in zip(names, answers, strict=True) if has]
+
+
+def group_by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tuple[str, ...], list[str]]]:
+    """Group chunks by their set of holders, and yield ``(holders, keys)`` with at most :data:`KEYS_MAX` keys each.
+
+    ``holders`` maps each chunk key to the nodes that hold it.
+    """
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for key, names in holders.items():
+        groups.setdefault(tuple(sorted(names)), []).append(key)
+    for names, keys in groups.items():
+        for first in range(0, len(keys), KEYS_MAX):
+            yield names, keys[first : first + KEYS_MAX]
+
+
+def _in_messages(chunks: Mapping[str, bytes]) -> Iterator[dict[str, bytes]]:
+    """Split chunks into batches of at most :data:`MESSAGE_SIZE_BYTES`. A larger chunk gets its own batch."""
+    batch: dict[str, bytes] = {}
+    size = 0
+    for key, data in chunks.items():
+        if batch and size + len(data) > MESSAGE_SIZE_BYTES:
+            yield batch
+            batch, size = {}, 0
+        batch[key] = data
+        size += len(data)
+    if batch:
+        yield batch

@@ -1,0 +1,1 @@
+"""Background work of the file system: repair, scrubbing and garbage collection of chunks."""

@@ -1,0 +1,530 @@
+"""Mark-and-sweep garbage collection of unreferenced chunks, and a consistency check of the file system.
+
+Why mark and sweep
+------------------
+
+Files with the same content share chunks, so deleting a file does not show whether its chunks can be removed. A reverse
+index from chunks to files in db would show it. But that index would change with every header, in as many shards as the
+file has chunks, and would need repair whenever it contradicted the headers. Instead, a collection reads the headers
+themselves. One scan covers all deletions on all nodes since the previous one. It reads one page from db per few hundred
+files, and runs in the background for a limited fraction of the time.
+
+Why it is safe
+--------------
+
+Chunks are referenced by *headers* and by *intents* (writers announce chunks before they store or reuse them; see
+:mod:`gostore.services.fs.content.intents`). Any node can run a collection, in these steps:
+
+1. Take a *mark* on each online node that has the same view. Then list the chunks that each holds or is storing.
+2. Read all intents, and delete those of failed writers. Their headers can then no longer be committed.
+3. Read all headers. A chunk is referenced if a header or a remaining intent names it. All reads are linearizable.
+4. If the view is unchanged, request each node to remove those of its listed chunks that are unreferenced and were
+   not touched since the mark. A node with another view rejects the request.
+
+A collection never removes a chunk that a header ends up naming. The writer committed an intent before touching any
+copy. If that was before step 2, the collection saw the chunk in the intent or else in the header, because a writer
+replaces the intent with the header in one transaction and headers are read after intents. If it was later, the writer
+touched the chunk after the mark, and step 4 keeps it. A crash can only leave unreferenced chunks, which the next
+collection removes. No step reads a clock, and several collections may run concurrently.
+
+Some unreferenced chunks cannot be removed at once, so the collection is retried:
+
+* A chunk that is still being stored counts as *kept*. This happens if one disk is slow, the writer has continued with
+  a majority, and the file is already deleted. The node requests another collection once the chunk is stored.
+* Repair may copy an unreferenced chunk during the collection. If the copy arrives after its new holder was listed, the
+  source was lent or touched after the mark, and is kept. If the source was removed before it was listed, because the
+  owners have the chunk, its node reports that copies have *moved* since the mark.
+
+Chunks on unreachable nodes remain until a later collection. Apart from deletions, a collection is triggered when
+
+* a node with chunks comes online;
+* a node that is not online copies a chunk to an owner (the chunk may have been collected in the meantime);
+* a node fails (its unfinished writes are orphaned);
+* a writer stops waiting for a put that may still arrive; or
+* an in-doubt commit is resolved.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, TypeVar
+
+from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, TooLarge
+from gostore.core.keyvalue import Entry, KeyValue, PointRead, Write
+from gostore.env import Env
+from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
+from gostore.services.fs.content.chunks import KEYS_MAX, CollectionMark
+from gostore.services.fs.header import Chunk, Header, chunks_from_value
+from gostore.services.fs.maintenance.lost_files import LostFile, lost_files
+from gostore.services.fs.namespace.lookup import MOVED
+from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS
+from gostore.services.fs.namespace.transactions import Transactions
+from gostore.services.fs.namespace.tree import Tree
+
+T = TypeVar("T")
+
+SCAN_PAGE: Final = 256
+"""Number of headers that a garbage collection reads from db per page, about 1 MiB with inline data.
+
+The page size is halved for as long as a page is too large for one message.
+"""
+NODE_TIMEOUT_S: Final = 10.0
+"""Timeout in seconds for each request that a garbage collection sends to a node."""
+COLLECT_DELAY_S: Final = 0.2
+"""Delay in seconds before a requested garbage collection starts, so that several deletions share one."""
+COLLECT_SHARE: Final = 4
+"""Ratio of the pause after a garbage collection to the time that the collection worked.
+
+With a ratio of 4, collections take at most a fifth of the time.
+"""
+QUESTION_WORK_S_MAX: Final = 0.5
+"""Maximum seconds that one request (a page of keys or headers, or a removal) counts as garbage collection work.
+
+A page takes milliseconds, so a slower reply mostly measures waiting: a partition, a paused node or a leaderless shard.
+(Removals may take longer, but each chunk is removed only once.) With a higher value, garbage remains for several times
+the length of an outage. With a lower value, the pauses are too short if pages really are that slow.
+"""
+COLLECT_ATTEMPTS_MAX: Final = 8
+"""Number of quick retries of an incomplete garbage collection, before the pause grows to ``COLLECT_REST_S``.
+
+A collection is incomplete if it did not reach every node or had to keep an unreferenced chunk.
+"""
+COLLECT_RETRY_S: Final = (0.5, 8.0)
+"""Initial and maximum backoff, in seconds, between retries of an incomplete garbage collection.
+
+The pause doubles each time. A new request for a collection ends it early.
+"""
+COLLECT_REST_S: Final = 60.0
+"""Seconds between retries of an incomplete garbage collection after ``COLLECT_ATTEMPTS_MAX`` attempts."""
+ABANDONED_S: Final = 15.0
+"""Seconds after which a follow-up garbage collection runs when a chunk put was abandoned.
+
+This exceeds the timeouts of calls between nodes. A request sent after this delay marks the earlier ones as abandoned,
+so their receiver drops them.
+"""
+NAMED_MAX: Final = 20
+"""Maximum number of lost chunks, and of orphaned chunks, that a check lists by key. All are still counted."""
+
+
+@dataclass(slots=True)
+class WorkTimer:
+    """Accumulates the time that a garbage collection spends on sequential requests, in order to throttle it."""
+
+    seconds: float = 0.0
+
+    @contextlib.contextmanager
+    def question(self) -> Iterator[None]:
+        """Time one request and add its duration, capped at ``QUESTION_WORK_S_MAX``, to ``seconds``.
+
+        A failed request counts too, because the node may have done the work anyway.
+        """
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        try:
+            yield
+        finally:
+            self.seconds += min(loop.time() - started_s, QUESTION_WORK_S_MAX)
+
+
+@dataclass(slots=True)
+class CollectionResult:
+    """The result of one garbage collection: the ``chunks``, ``bytes`` and ``intents`` that it removed.
+
+    ``kept`` counts unreferenced chunks that were touched during the collection, and chunks that moved. ``unreached``
+    lists the nodes that did not take part. ``work`` is the time that db and the nodes spent on it.
+    """
+
+    chunks: int = 0
+    bytes: int = 0
+    kept: int = 0
+    intents: int = 0
+    unreached: list[str] = field(default_factory=list)
+    work: WorkTimer = field(default_factory=WorkTimer)
+
+    def to_wire(self) -> dict[str, Any]:
+        return {
+            "chunks": self.chunks,
+            "bytes": self.bytes,
+            "kept": self.kept,
+            "intents": self.intents,
+            "unreached": self.unreached,
+        }
+
+
+class Collector:
+    """The garbage collector for chunks. It runs cluster-wide collections and consistency checks from this node.
+
+    :meth:`want` schedules a collection in the background, and :meth:`collect` runs one immediately.
+    """
+
+    def __init__(
+        self, env: Env, peers: Peers, cls: ViewSource, kv: KeyValue, tree: Tree, transactions: Transactions
+    ) -> None:
+        self._env = env
+        self._peers = peers
+        self._cls = cls
+        self._kv = kv
+        self._tree = tree
+        self._transactions = transactions
+        self._wanted = asyncio.Event()
+        self._late: asyncio.TimerHandle | None = None
+        self._running = False
+        self.collections = 0
+
+    @property
+    def idle(self) -> bool:
+        """Whether no garbage collection is running or about to start on this node. A slow retry may still follow."""
+        return not self._wanted.is_set() and not self._running
+
+    def want(self) -> None:
+        """Schedule a garbage collection, because some chunks may no longer be referenced."""
+        self._wanted.set()
+
+    def want_twice(self) -> None:
+        """Schedule a garbage collection now, and another once abandoned puts can no longer arrive."""
+        self.want()
+        if self._late is not None:
+            self._late.cancel()
+        self._late = asyncio.get_running_loop().call_later(ABANDONED_S, self.want)
+
+    async def run(self) -> None:
+        """Run the scheduled garbage collections until cancelled, retrying incomplete ones with backoff."""
+        attempt = 0  # attempts since the last request, or since the last complete collection
+        while True:
+            if not attempt or await self._wished_within(_pause_s(attempt)):
+                await self._wanted.wait()
+                attempt = 0
+            await asyncio.sleep(COLLECT_DELAY_S)
+            if self._wanted.is_set():
+                attempt = 0
+            # Clear the flag before the collection starts, because it may miss the chunks of later requests.
+            self._wanted.clear()
+            self._running = True
+            result = CollectionResult()
+            try:
+                await self.collect(result)
+                unfinished = bool(result.unreached or result.kept)
+            except GoStoreError as error:
+                self._env.log.info("collection: %s", error)
+                unfinished = True
+            attempt = min(attempt + 1, COLLECT_ATTEMPTS_MAX) if unfinished else 0
+            self._running = 0 < attempt < COLLECT_ATTEMPTS_MAX
+            await asyncio.sleep(result.work.seconds * COLLECT_SHARE)
+
+    async def _wished_within(self, pause_s: float) -> bool:
+        try:
+            async with asyncio.timeout(pause_s):
+                await self._wanted.wait()
+        except TimeoutError:
+            return False
+        return True
+
+    # --- collecting
+
+    async def collect(self, done: CollectionResult | None = None) -> CollectionResult:
+        """Remove all unreferenced chunks on all nodes, and return the result.
+
+        If ``done`` is given, it is updated as the collection progresses. Raises the errors of db, in which case no
+        chunk was removed.
+        """
+        done = CollectionResult() if done is None else done
+        await self._tree.ready()
+        view = self._cls.view
+        marks = await self._ask_all(view.online, self._mark, done)
+        held = await self._ask_all(tuple(marks), lambda node, work: self._names(node, work, arriving=True), done)
+        intents = await self._intents(done.work)
+        remaining = await self._reap(intents)
+        done.intents = len(intents) - len(remaining)
+        if any(held.values()):
+            referenced = await self._referenced(remaining, done.work)
+            if self._cls.view.version != view.version:
+                raise Fenced("the view changed during the collection; nothing was removed")
+            for node, keys in held.items():
+                await self._sweep(node, marks[node], [key for key in keys if key not in referenced], done)
+        # If a chunk moved, the new holder may have been listed before the copy arrived, and the old one after it was
+        # removed.
+        reached = [node for node in marks if node not in done.unreached]
+        for node, now in (await self._ask_all(reached, self._mark, done)).items():
+            before = marks[node]
+            done.kept += now.moved - before.moved if now.incarnation == before.incarnation else 1
+        self.collections += 1
+        return done
+
+    async def _ask_all(
+        self, nodes: Sequence[str], ask: Callable[[str, WorkTimer], Awaitable[T]], done: CollectionResult
+    ) -> dict[str, T]:
+        """Query the nodes concurrently and return their replies by node. Add failed nodes to ``done.unreached``."""
+        longest_s = 0.0  # the nodes work concurrently, so only the slowest counts
+
+        async def one(node: str) -> T | None:
+            nonlocal longest_s
+            work = WorkTimer()
+            try:
+                answer = await ask(node, work)
+            except GoStoreError:
+                done.unreached.append(node)  # waiting for an unresponsive node does not count as work
+                return None
+            longest_s = max(longest_s, work.seconds)
+            return answer
+
+        answers = await gather_bounded([functools.partial(one, node) for node in nodes])
+        done.work.seconds += longest_s
+        return {node: answer for node, answer in zip(nodes, answers, strict=True) if answer is not None}
+
+    async def _mark(self, node: str, work: WorkTimer) -> CollectionMark:
+        view = self._cls.view
+        with work.question():
+            reply = await self._peers.call(node, "chunks", "mark", timeout_s=NODE_TIMEOUT_S)
+        mark = CollectionMark.from_wire(reply.value)
+        if (mark.epoch, mark.digest) != view.version:
+            raise Fenced(f"{node} has the view of epoch {mark.epoch}, not {view.epoch}")
+        return mark
+
+    async def _sweep(self, node: str, mark: CollectionMark, loose: list[str], done: CollectionResult) -> None:
+        for first in range(0, len(loose), KEYS_MAX):
+            keys = loose[first : first + KEYS_MAX]
+            try:
+                with done.work.question():
+                    which = (mark.epoch, mark.digest, mark.incarnation, mark.number)
+                    reply = await self._peers.call(node, "chunks", "sweep", *which, keys, timeout_s=NODE_TIMEOUT_S)
+            except GoStoreError:
+                done.unreached.append(node)
+                return
+            removed, size_bytes = reply.value
+            done.chunks += removed
+            done.bytes += size_bytes
+            done.kept += len(keys) - removed
+
+    async def _names(self, node: str, work: WorkTimer, *, arriving: bool = False) -> list[str]:
+        """Fetch the keys of all chunks that ``node`` holds. With ``arriving``, include those being stored."""
+        keys: list[str] = []
+        while True:
+            args = (keys[-1] + "0" if keys else "", KEYS_MAX, arriving)
+            with work.question():
+                reply = await self._peers.call(node, "chunks", "names", *args, timeout_s=NODE_TIMEOUT_S)
+            keys += reply.value
+            if len(reply.value) < KEYS_MAX:
+                return keys
+
+    async def _intents(self, work: WorkTimer) -> list[Entry]:
+        return [entry async for entry in self.scan(INTENTS, work)]
+
+    async def _referenced(self, intents: Sequence[Entry], work: WorkTimer) -> frozenset[str]:
+        """Return the keys of all chunks that these intents or any header reference.
+
+        For safety, the intents must have been read before this scans the headers (see the module docstring).
+        """
+        keys = [chunk.key for entry in intents for chunk in _intent_chunks(entry)]
+        async for entry in self.scan(ENTRIES, work):
+            keys += [chunk.key for chunk in _entry_chunks(entry)]
+        return frozenset(keys)
+
+    async def _reap(self, intents: Sequence[Entry]) -> list[Entry]:
+        """Delete the intents whose writers have failed, and return the remaining ones."""
+        by_node: dict[str, list[Entry]] = {}
+        for entry in intents:
+            node = entry.value.get("node") if isinstance(entry.value, dict) else None
+            by_node.setdefault(str(node), []).append(entry)
+        remaining: list[Entry] = []
+        for node, entries in by_node.items():
+            for first in range(0, len(entries), KEYS_MAX):
+                batch = entries[first : first + KEYS_MAX]
+                alive = await self._alive(node, [entry.key for entry in batch])
+                for entry, in_progress in zip(batch, alive, strict=True):
+                    if in_progress or not await self._delete(entry):
+                        remaining.append(entry)
+        return remaining
+
+    async def _delete(self, intent: Entry) -> bool:
+        """Delete an intent from db. Return False if its writer has consumed or extended it since it was read."""
+        read, write = PointRead(INTENTS, intent.key, intent.version), Write("delete", INTENTS, intent.key)
+        try:
+            await self._transactions.commit([read], [write])
+        except Conflict:
+            return False
+        return True
+
+    async def lost_files(self) -> list[LostFile]:
+        """Return the files that have a chunk known to be corrupt on every node that holds it."""
+        chunks: dict[str, list[str]] = {}
+        view = self._cls.view
+        answers = await gather_bounded([functools.partial(self._lost_at, node) for node in view.online])
+        for node, keys in zip(view.online, answers, strict=True):
+            for key in keys:
+                chunks.setdefault(key, []).append(node)
+        return await lost_files(self.scan(ENTRIES, WorkTimer()), chunks) if chunks else []
+
+    async def files_elsewhere(self) -> list[LostFile]:
+        """Return the files that need a chunk of which no online node has an intact copy.
+
+        Offline members may still have these chunks. Raises ``Unavailable`` if a node does not reply, and the errors of
+        db.
+        """
+        intact: dict[str, None] = {}
+        damaged: dict[str, list[str]] = {}
+        work = WorkTimer()
+        for node in self._cls.view.online:
+            corrupt_keys = (await self._peers.call(node, "chunks", "lost", True, timeout_s=NODE_TIMEOUT_S)).value
+            bad = dict.fromkeys(corrupt_keys)
+            for key in await self._names(node, work):
+                if key in bad:
+                    damaged.setdefault(key, []).append(node)
+                else:
+                    intact[key] = None
+        referenced = await self._referenced(await self._intents(work), work)
+        missing = [key for key in sorted(referenced) if key not in intact]
+        chunks = {key: damaged.get(key, []) for key in missing}
+        return await lost_files(self.scan(ENTRIES, work), chunks) if chunks else []
+
+    async def _lost_at(self, node: str) -> list[str]:
+        try:
+            keys: list[str] = (await self._peers.call(node, "chunks", "lost", timeout_s=NODE_TIMEOUT_S)).value
+        except GoStoreError:  # also raised if the node runs an earlier release
+            return []
+        return keys
+
+    async def _alive(self, node: str, keys: list[str]) -> Sequence[bool]:
+        if node not in self._cls.view.online:
+            return [False] * len(keys)
+        try:
+            reply = await self._peers.call(node, "chunks", "intents", keys, timeout_s=NODE_TIMEOUT_S)
+        except GoStoreError:
+            return [True] * len(keys)  # it may still be working on them
+        answer: list[bool] = reply.value
+        return answer
+
+    async def scan(self, container: str, work: WorkTimer) -> AsyncIterator[Entry]:
+        """Yield all entries of a db container, reading them page by page and adding the time to ``work``."""
+        start: str | None = ""
+        limit = SCAN_PAGE
+        while start is not None:
+            try:
+                with work.question():
+                    page = await self._kv.scan(container, start=start, limit=limit)
+            except TooLarge:
+                if limit == 1:
+                    raise
+                limit //= 2
+                continue
+            for entry in page.entries:
+                if (container, entry.key) != (INTENTS, MOVED):  # the rename counter is not an intent
+                    yield entry
+            start = page.next_start
+
+    # --- checking
+
+    async def check(self) -> dict[str, Any]:
+        """Check the consistency of the file system, like fsck, and return counts of files, chunks and problems.
+
+        The counts are exact if there are no concurrent writes. The problems are:
+
+        - ``lost``: chunks of files that no online node holds;
+        - ``under_replicated``: chunks that an owner lacks;
+        - ``orphans``: stored chunks that nothing references;
+        - ``dangling``: entries without their directory, and directories without a link;
+        - ``corrupt``: entries that cannot be parsed;
+        - ``unreached``: nodes that did not reply.
+        """
+        await self._tree.ready()
+        view, work = self._cls.view, WorkTimer()
+        holders: dict[str, list[str]] = {}
+        unreached: list[str] = []
+        for node in view.online:
+            try:
+                for key in await self._names(node, work):
+                    holders.setdefault(key, []).append(node)
+            except GoStoreError:
+                unreached.append(node)
+        intents = await self._intents(work)
+        announced = frozenset(chunk.key for entry in intents for chunk in _intent_chunks(entry))
+        census = EntryCounter()
+        async for entry in self.scan(ENTRIES, work):
+            census.add(entry)
+        lost = [key for key in census.chunks if key not in holders]
+        under = [
+            key
+            for key in census.chunks
+            if key in holders and any(owner not in holders[key] for owner in owners_of(view, key))
+        ]
+        orphans = [key for key in sorted(holders) if key not in census.chunks and key not in announced]
+        return {
+            "epoch": view.epoch,
+            **census.figures(),
+            "intents": len(intents),
+            "lost": len(lost),
+            "lost_chunks": lost[:NAMED_MAX],
+            "under_replicated": len(under),
+            "orphans": len(orphans),
+            "orphan_chunks": orphans[:NAMED_MAX],
+            "unreached": unreached,
+        }
+
+
+def _pause_s(attempt: int) -> float:
+    """Return the backoff in seconds after ``attempt`` consecutive incomplete garbage collections."""
+    first_s, most_s = COLLECT_RETRY_S
+    return min(first_s * 2 ** (attempt - 1), most_s) if attempt < COLLECT_ATTEMPTS_MAX else COLLECT_REST_S
+
+
+class EntryCounter:
+    """Counts files, directories and chunks during a scan of the ``fs`` container, and detects dangling entries."""
+
+    def __init__(self) -> None:
+        self.chunks: dict[str, int] = {}
+        self._files = 0
+        self._bytes = 0
+        self._corrupt = 0
+        self._own: dict[str, None] = {}
+        self._linked: dict[str, None] = {}
+        self._homes: dict[str, int] = {}
+
+    def add(self, entry: Entry) -> None:
+        directory_id, _, name = entry.key.partition("/")
+        if not name:
+            self._own[directory_id] = None
+            return
+        self._homes[directory_id] = self._homes.get(directory_id, 0) + 1
+        try:
+            header = Header.from_value(entry.key, entry.value)
+        except Corrupt:
+            self._corrupt += 1
+            return
+        if header.is_directory:
+            self._linked[header.directory_id] = None
+            return
+        self._files += 1
+        self._bytes += header.size
+        for chunk in header.referenced():
+            self.chunks[chunk.key] = chunk.size
+
+    def figures(self) -> dict[str, int]:
+        dangling = sum(count for directory_id, count in self._homes.items() if directory_id not in self._own)
+        dangling += sum(directory_id not in self._own for directory_id in self._linked)
+        dangling += sum(id_ not in self._linked for id_ in self._own if id_ != "root")
+        return {
+            "files": self._files,
+            "directories": len(self._own),
+            "bytes": self._bytes,
+            "chunks": len(self.chunks),
+            "corrupt": self._corrupt,
+            "dangling": dangling,
+        }
+
+
+def _entry_chunks(entry: Entry) -> tuple[Chunk, ...]:
+    """Return the chunks that a directory entry references.
+
+    Raises ``Corrupt`` for an unreadable header, because a collection must not continue without knowing all references.
+    """
+    if entry.key.endswith("/"):
+        return ()
+    return tuple(Header.from_value(entry.key, entry.value).referenced())
+
+
+def _intent_chunks(entry: Entry) -> tuple[Chunk, ...]:
+    listed = entry.value.get("chunks", []) if isinstance(entry.value, dict) else []
+    return chunks_from_value(entry.key, listed)

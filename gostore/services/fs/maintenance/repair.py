@@ -1,0 +1,357 @@
+"""Re-replication: after the ring changes, copy every chunk to all its owners and remove surplus copies.
+
+Theory of operation
+-------------------
+
+Each node repairs only the chunks that it holds. On a new view, all its chunks become *pending*, and it makes passes
+over them until none is pending:
+
+* The node *pins* the pending chunks at their owners, in batches. Each owner reports which chunks it holds and protects
+  them from removal (:mod:`gostore.services.fs.content.chunks`).
+* If an owner lacks a chunk, the first owner that has it makes the copy. If no owner has it, another holder does. Later
+  holders wait for some passes, and step in if the first one has failed. If two nodes copy at once, the second copy is
+  not stored again.
+* A chunk that this node owns is done once all other owners hold it. A chunk that it does not own is then removed (see
+  below).
+* An owner that rejects a copy, for example because its disk is full, is skipped for the rest of the pass.
+* All other chunks stay pending for the next pass, which follows after a pause. A new view makes all chunks pending
+  again. After :data:`PASSES_MAX` passes without a copy, each pause lasts :data:`REST_S` or until something changes.
+
+A single chunk becomes pending if it arrives at a node that does not own it, if its writer had another view, or if the
+writer could not store it on all owners.
+
+Repair never removes the last copies. A node removes a surplus copy only if *all* owners in its view V confirmed their
+copies while they also had V, the node still has V, and its copy was not touched since it began the query. An owner that
+confirmed in V removes its copy only in a later view W, once all owners in W have confirmed theirs in W. The epochs of a
+node's views only increase. So in the latest view in which any copy was removed, all owners had their copies, and they
+still have them.
+
+A disk can corrupt a confirmed copy, so two more rules apply. A copy counts only if its owner has read and verified it
+since this node began the query. And no copy is surplus while members that should hold copies are offline
+(:func:`may_remove`): a view with a single owner, which a returning node briefly has, proves nothing.
+
+A lost chunk (:mod:`gostore.services.fs.maintenance.corruption_repair`) cannot be copied, so repair treats it as done.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from gostore.cluster.members import GLOBAL_RING, NodeState
+from gostore.cluster.view import View
+from gostore.core.errors import GoStoreError
+from gostore.env import Env
+from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
+from gostore.services.fs.content.chunks import LocalChunks
+from gostore.services.fs.content.replicas import Replicas
+from gostore.services.fs.maintenance.corruption_repair import Healer
+
+BATCH: Final = 512
+"""Number of chunks about which repair queries an owner in one request (33 KiB of keys)."""
+PASSES_MAX: Final = 64
+"""Consecutive repair passes without a successful copy (about two minutes) before the pauses grow to ``REST_S``."""
+REST_S: Final = 60.0
+PASS_PAUSE_S: Final = 0.1
+"""Seconds to pause after the first repair pass that leaves chunks pending; doubles up to ``PASS_PAUSE_S_MAX``."""
+PASS_PAUSE_S_MAX: Final = 2.0
+PATIENCE_PASSES: Final = 3
+"""Number of repair passes that each holder of a chunk waits for the preceding holder to make a missing copy."""
+PIN_TIMEOUT_S: Final = 5.0
+CHECKED_SIZE_BYTES: Final = 16 * 1024 * 1024
+"""Maximum total size of the chunks that repair has an owner read and verify in one request."""
+COPY_TIMEOUT_S: Final = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class RepairStatus:
+    """The progress of chunk repair on one node.
+
+    ``idle`` means that all work for the current view is done. ``pending`` counts chunks that may have too few or too
+    many copies. ``missing`` counts the copies that this node still has to make, and ``copied`` those that it has made
+    since the last view change.
+    """
+
+    idle: bool
+    pending: int
+    missing: int
+    copied: int
+
+
+@dataclass(slots=True)
+class _Copies:
+    """The state of one chunk's copies in a repair pass: its owners that are ``holding`` it, ``lacking`` it or
+    ``silent``.
+
+    ``silent`` owners did not reply.
+    """
+
+    owners: tuple[str, ...]
+    holding: list[str]
+    lacking: list[str]
+    silent: list[str]
+    agreed: bool
+    """Whether all owners replied with the same membership view as this node's."""
+
+
+def may_remove(view: View) -> bool:
+    """Return whether enough members are online for full replication, so that surplus copies may be removed.
+
+    Members that are leaving or have left are not expected to hold copies.
+    """
+    staying = sum(member.state not in (NodeState.LEAVING, NodeState.LEFT) for member in view.members.values())
+    return len(view.online) >= min(view.rings[GLOBAL_RING].replicas, staying)
+
+
+class Repair:
+    """Re-replicates this node's chunks: copies them to owners that lack them, and removes surplus local copies."""
+
+    def __init__(
+        self,
+        env: Env,
+        peers: Peers,
+        cls: ViewSource,
+        holder: LocalChunks,
+        replicas: Replicas,
+        healer: Healer,
+        *,
+        in_flight_max: int,
+    ) -> None:
+        self._env = env
+        self._peers = peers
+        self._cls = cls
+        self._holder = holder
+        self._replicas = replicas
+        self._in_flight_max = in_flight_max
+        self._pending: dict[str, None] = {}
+        self._wake = asyncio.Event()
+        self._busy = False
+        self._examined: tuple[int, int] = (-1, 0)
+        self._announced = False
+        self._missing = 0
+        self._copied = 0
+        self._copied_bytes = 0
+        self.copied = 0
+        self.removed = 0
+        self._healer = healer
+        holder.on_stored = self._stored
+
+    def status(self) -> RepairStatus:
+        pending = len(self._pending) + self._healer.pending
+        busy = self._busy or self._wake.is_set() or self._examined != self._cls.view.version
+        return RepairStatus(not busy and not pending, pending, self._missing, self._copied)
+
+    def view_changed(self) -> None:
+        """Schedule a check of all chunks held here, because a new view may have changed their owners."""
+        self._healer.view_changed()
+        self._wake.set()
+
+    def consider(self, key: str) -> None:
+        """Schedule a check of one local chunk that may have too few or too many copies."""
+        self._pending[key] = None
+        self._wake.set()
+
+    def _stored(self, key: str, outdated: bool) -> None:
+        """Handle a newly stored chunk: schedule a check if its sender had another view or this node is no owner."""
+        self._healer.stored(key)
+        try:
+            mine = self._peers.name in owners_of(self._cls.view, key)
+        except GoStoreError:  # the placement policy failed; the repair pass will report the error
+            mine = False
+        if outdated or not mine:
+            self.consider(key)
+
+    # --- copies
+
+    async def run(self) -> None:
+        """Run repair passes whenever chunks become pending, until cancelled."""
+        while True:
+            await self._wake.wait()
+            self._wake.clear()
+            self._busy = True
+            try:
+                await self._settle()
+            finally:
+                self._busy = False
+
+    async def _settle(self) -> None:
+        """Run repair passes, with backoff, until no chunk is pending."""
+        number, fruitless_passes, started_version = 0, 0, (-1, 0)
+        while True:
+            self._wake.clear()
+            view, copied = self._cls.view, self.copied
+            if view.version not in (started_version, self._examined):
+                number, fruitless_passes, started_version = 0, 0, view.version
+                self._copied = self._copied_bytes = 0
+                self._pending = dict.fromkeys(self._holder.keys())
+            try:
+                await self._pass(view, number)
+                self._examined = view.version
+            except GoStoreError as error:  # for example, the placement policy failed
+                self._env.log.warning("repair: %s", error)
+            if not self._pending:
+                break
+            if self._cls.view.version != view.version:
+                continue
+            await asyncio.sleep(min(PASS_PAUSE_S * 2 ** min(number, PASSES_MAX), PASS_PAUSE_S_MAX))
+            number += 1
+            fruitless_passes = fruitless_passes + 1 if self.copied == copied else 0
+            if fruitless_passes >= PASSES_MAX:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(REST_S):
+                        await self._wake.wait()
+        self._missing = 0
+        if self._announced and not self._pending:
+            self._announced = False
+            self._env.events.publish(
+                "repair_done", epoch=self._cls.view.epoch, copied=self._copied, bytes=self._copied_bytes
+            )
+
+    async def _pass(self, view: View, number: int) -> None:
+        """Check all pending chunks once, make missing copies and remove surplus ones."""
+        mark = self._holder.mark()
+        keys = list(self._pending)
+        jobs: list[tuple[str, str]] = []
+        surplus: list[str] = []
+        for first in range(0, len(keys), BATCH):
+            if self._cls.view.version != view.version:
+                return
+            batch = [key for key in keys[first : first + BATCH] if self._held(key)]
+            for key, copies in (await self._look(view, batch)).items():
+                lost = self._healer.is_lost(key)
+                if self._patience(copies) <= number and not lost:
+                    jobs += [(key, owner) for owner in copies.lacking]
+                if copies.silent or (copies.lacking and not lost):
+                    continue
+                if self._peers.name in copies.owners:
+                    self._pending.pop(key, None)
+                elif copies.agreed:
+                    surplus.append(key)
+        if jobs:
+            await self._copy_all(view, jobs)
+        if may_remove(view):
+            await self._remove_all(view, surplus, mark)
+
+    async def _remove_all(self, view: View, surplus: Sequence[str], mark: int) -> None:
+        """Remove surplus local copies after verifying that the copies at all owners are intact."""
+        for batch in self._by_size(surplus):
+            intact = await self._intact_at_owners(view, batch)
+            for key in batch:
+                if self._cls.view.version != view.version:
+                    return
+                # If the local copy is corrupt, removing it loses nothing.
+                if key not in intact and self._holder.is_intact(key):
+                    continue
+                if await self._holder.remove(key, mark, moved=True):
+                    self.removed += 1
+                    self._pending.pop(key, None)
+
+    def _by_size(self, keys: Sequence[str]) -> Iterator[list[str]]:
+        """Split chunk keys into batches that an owner can read and verify within one request's timeout."""
+        batch: list[str] = []
+        budget = CHECKED_SIZE_BYTES
+        for key in filter(self._held, keys):
+            if batch and (budget < self._holder.size(key) or len(batch) == BATCH):
+                yield batch
+                batch, budget = [], CHECKED_SIZE_BYTES
+            batch.append(key)
+            budget -= self._holder.size(key)
+        if batch:
+            yield batch
+
+    async def _intact_at_owners(self, view: View, keys: Sequence[str]) -> frozenset[str]:
+        """Return the chunks that all their owners verify as intact. Owners repair corrupt copies themselves."""
+        by_owner: dict[str, list[str]] = {}
+        for key in keys:
+            for owner in owners_of(view, key):
+                by_owner.setdefault(owner, []).append(key)
+        answers = await gather_bounded(
+            [functools.partial(self._replicas.intact_on, *item) for item in by_owner.items()]
+        )
+        bad = [
+            key for owned, intact in zip(by_owner.values(), answers, strict=True) for key in owned if key not in intact
+        ]
+        return frozenset(keys).difference(bad)
+
+    def _held(self, key: str) -> bool:
+        if self._holder.has(key):
+            return True
+        self._pending.pop(key, None)
+        return False
+
+    def _patience(self, copies: _Copies) -> int:
+        """Return the number of the first pass in which this node may copy the chunk: 0 if it is the first holder."""
+        name = self._peers.name
+        rank = copies.holding.index(name) if name in copies.holding else len(copies.holding)
+        return rank * PATIENCE_PASSES
+
+    async def _look(self, view: View, keys: Sequence[str]) -> dict[str, _Copies]:
+        """Pin the chunks at their owners, and return for each chunk which owners hold it."""
+        by_key: dict[str, _Copies] = {}
+        keys_by_owner: dict[str, list[str]] = {}
+        for key in keys:
+            owners = owners_of(view, key)
+            by_key[key] = _Copies(owners, [], [], [], agreed=bool(owners))
+            for owner in owners:
+                keys_by_owner.setdefault(owner, []).append(key)
+
+        async def ask(owner: str) -> Any:
+            if owner == self._peers.name:
+                return [*view.version, [self._holder.has(key) for key in keys_by_owner[owner]]]
+            try:
+                return (
+                    await self._peers.call(owner, "chunks", "pin", keys_by_owner[owner], timeout_s=PIN_TIMEOUT_S)
+                ).value
+            except GoStoreError:
+                return None
+
+        answers = await gather_bounded([functools.partial(ask, owner) for owner in keys_by_owner])
+        by_owner: dict[str, dict[str, bool] | None] = {}
+        agreed: dict[str, bool] = {}
+        for owner, answer in zip(keys_by_owner, answers, strict=True):
+            by_owner[owner] = dict(zip(keys_by_owner[owner], answer[2], strict=True)) if answer is not None else None
+            agreed[owner] = answer is not None and tuple(answer[:2]) == view.version
+        for key, copies in by_key.items():
+            for owner in copies.owners:
+                held = by_owner[owner]
+                group = copies.silent if held is None else copies.holding if held[key] else copies.lacking
+                group.append(owner)
+                copies.agreed = copies.agreed and agreed[owner]
+        return by_key
+
+    async def _copy_all(self, view: View, jobs: list[tuple[str, str]]) -> None:
+        self._missing = len(jobs)
+        if not self._announced:
+            self._announced = True
+            self._env.events.publish("repair_started", epoch=view.epoch, missing=len(jobs))
+        refused: dict[str, None] = {}
+        await gather_bounded(
+            [functools.partial(self._copy, view, key, owner, refused) for key, owner in jobs],
+            self._in_flight_max,
+        )
+
+    async def _copy(self, view: View, key: str, owner: str, refused: dict[str, None]) -> None:
+        """Copy a chunk to an owner, unless that owner is in ``refused``. The next pass retries a failed copy."""
+        if self._cls.view.version != view.version or owner in refused:
+            return
+        try:
+            data = self._holder.get(key)
+        except GoStoreError as error:
+            self._env.log.info("repair: chunk %s: %s", key, error)
+            return
+        try:
+            with self._holder.lent(key):
+                await self._replicas.put_on(owner, key, data, timeout_s=COPY_TIMEOUT_S, repair=True)
+        except GoStoreError as error:
+            if error.definite:  # a timeout may be specific to this chunk, so it does not exclude the owner
+                refused[owner] = None
+            self._env.log.info("repair: chunk %s to %s: %s", key, owner, error)
+            return
+        self._missing -= 1
+        self.copied += 1
+        self._copied += 1
+        self._copied_bytes += len(data)

@@ -1,0 +1,280 @@
+"""Removal of files and directories, including recursive removal in batched transactions.
+
+A recursive removal traverses the tree depth-first in bounded pages, and removes children before their parents. A
+directory is added to the next transaction as soon as that transaction covers all its remaining entries, so one
+transaction can remove many nested or sibling directories. The removal is not atomic, but every intermediate state is a
+consistent tree. An entry created concurrently is either removed too or causes a conflict, after which the traversal
+restarts at the top with smaller transactions. The removal gives up after a bounded number of rounds without progress.
+
+A directory that is concurrently moved out of the tree must keep its contents, even though none of its entries has
+changed. Each transaction therefore checks that no directory was renamed since the traversal began
+(:data:`gostore.services.fs.namespace.lookup.MOVED`). A transaction that removes the top directory needs no such check,
+because it reads all links from there to everything that it removes.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from gostore.core.errors import BadRequest, Conflict, NotEmpty, TooLarge
+from gostore.core.keyvalue import Page, PointRead, Read, Write
+from gostore.services.fs import path as paths
+from gostore.services.fs.attributes import ALWAYS, Condition
+from gostore.services.fs.cluster_interfaces import gather_bounded
+from gostore.services.fs.header import Header, check
+from gostore.services.fs.namespace.lookup import MOVED
+from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS, entry_key, own_key
+from gostore.services.fs.namespace.transactions import CONFLICT_RETRIES_MAX
+
+if TYPE_CHECKING:
+    from gostore.services.fs.namespace.tree import Tree
+
+REMOVE_PAGE: Final = 128
+"""Target number of entries per transaction of a recursive removal; one further page of files may be added.
+
+At four operations per directory and two per file, a transaction stays below db's limit.
+"""
+
+LOOKED_AT_ONCE: Final = 8
+"""Number of sibling directories that a recursive removal reads concurrently.
+
+A higher value is faster if latency is high. A lower value saves memory: each takes one page per level of the tree.
+"""
+
+
+@dataclass(slots=True)
+class RemovalProgress:
+    """The progress of a removal: the number of ``entries`` removed, and whether any of them had ``chunks``."""
+
+    entries: int = 0
+    chunks: bool = False
+
+    def count(self, *, chunks: bool) -> None:
+        self.entries += 1
+        self.chunks = self.chunks or chunks
+
+
+@dataclass(frozen=True, slots=True)
+class _Link:
+    """A directory to be removed: its parent and name, its ID, and the db version of the link to it."""
+
+    parent_id: str
+    name: str
+    id: str
+    path: str
+    version: int
+
+    @property
+    def key(self) -> str:
+        return entry_key(self.parent_id, self.name)
+
+
+async def remove(
+    tree: Tree,
+    path: str,
+    *,
+    recursive: bool = False,
+    removed: RemovalProgress | None = None,
+    condition: Condition = ALWAYS,
+) -> RemovalProgress:
+    """Remove a file or directory, and return how much was removed.
+
+    Raises ``NotFound``, ``NotEmpty`` (nothing was removed), or ``BadRequest`` for the root. If a recursive removal
+    fails midway, ``removed`` records its partial progress, and calling it again continues the removal.
+    """
+    names = tree.parts(path)
+    if not names:
+        raise BadRequest("the root cannot be deleted; delete its contents instead")
+    await tree.ready()
+    removed = RemovalProgress() if removed is None else removed
+    moves = 0
+
+    async def attempt() -> _Link | None:
+        """Remove a file or empty directory. For a recursive removal, return the directory's link instead."""
+        nonlocal moves
+        moves = tree.lookup.moves
+        target = await tree.entry(names)
+        header = target.header
+        assert header is not None, "entry() raises"
+        check(condition, header.path, header)
+        if not header.is_directory:
+            key = entry_key(target.directory_id, names[-1])
+            await tree.transactions.commit([PointRead(ENTRIES, key, target.version)], [Write("delete", ENTRIES, key)])
+            removed.count(chunks=_has_chunks(header))
+            return None
+        link = _Link(target.directory_id, names[-1], header.directory_id, header.path, target.version)
+        if recursive:
+            return link
+        page = await tree.kv.scan(ENTRIES, own_key(link.id), limit=2)
+        if any(entry.key != own_key(link.id) for entry in page.entries):
+            raise NotEmpty(f"{link.path} is not empty; delete it recursively, or delete its contents first")
+        batch = _Batch()
+        batch.add(_ScannedPage(link, (), (), page.ranges, whole=True))
+        await batch.commit(tree, removed)
+        return None
+
+    top = await tree.retry(attempt, names)
+    if top is not None:
+        await _remove_tree(tree, top, moves, removed)
+    return removed
+
+
+@dataclass(slots=True)
+class _ScannedPage:
+    """The first page of a directory's entries, as scanned by a recursive removal.
+
+    ``below`` holds its subdirectories. ``whole`` means that there is no further page. ``entered`` means that the
+    removal of its subdirectories has started.
+    """
+
+    link: _Link
+    below: tuple[_Link, ...]
+    files: tuple[tuple[PointRead, bool], ...]
+    """The read that validates each file in the page, paired with whether the file has chunks."""
+    ranges: tuple[Read, ...]
+    whole: bool
+    entered: bool = False
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The reads and writes of one removal transaction. ``directories`` maps link keys to the removed directories."""
+
+    reads: list[Read] = field(default_factory=list)
+    writes: list[Write] = field(default_factory=list)
+    directories: dict[str, _Link] = field(default_factory=dict)
+    removed: RemovalProgress = field(default_factory=RemovalProgress)
+
+    def add(self, seen: _ScannedPage) -> None:
+        """Add the files of a page to the batch, and the directory itself if the page is complete.
+
+        The page's subdirectories must already be in the batch.
+        """
+        for read, chunks in seen.files:
+            self.reads.append(read)
+            self.writes.append(Write("delete", ENTRIES, read.key))
+            self.removed.count(chunks=chunks)
+        if seen.whole:
+            link = seen.link
+            self.reads += [PointRead(ENTRIES, link.key, link.version), *seen.ranges]
+            self.writes += [Write("delete", ENTRIES, own_key(link.id)), Write("delete", ENTRIES, link.key)]
+            self.directories[link.key] = link
+            self.removed.count(chunks=False)
+
+    async def commit(self, tree: Tree, removed: RemovalProgress) -> None:
+        """Commit the batch and add its counts to ``removed``. Raises ``Conflict`` if it had no effect."""
+        await tree.transactions.commit(self.reads, self.writes)
+        for link in self.directories.values():
+            tree.lookup.removed(link.parent_id, link.name, link.id)
+        removed.entries += self.removed.entries
+        removed.chunks = removed.chunks or self.removed.chunks
+
+
+def _has_chunks(header: Header) -> bool:
+    return any(True for _ in header.referenced())
+
+
+async def _remove_tree(tree: Tree, top: _Link, moves: int, removed: RemovalProgress) -> None:
+    """Remove the directory ``top`` recursively, stopping early if it is removed or moved concurrently.
+
+    ``moves`` is the version of the rename counter from before ``top`` was looked up. If it is stale, the first round
+    conflicts.
+    """
+    batch_size, conflicts = REMOVE_PAGE, 0
+    while True:
+        walk = _Walk(tree, top, removed, batch_size, moves)
+        before = removed.entries
+        try:
+            await walk.run()
+            return
+        except (Conflict, TooLarge) as error:
+            # Any directory rename aborts a round. Even with frequent renames, each round still makes progress.
+            conflicts = conflicts + 1 if removed.entries == before else 1
+            if conflicts > CONFLICT_RETRIES_MAX or (isinstance(error, TooLarge) and walk.most == 1):
+                raise type(error)(f"{top.path}: only a part of it was removed ({error.message}); try again") from error
+            batch_size = max(walk.most // 2, 1)
+        await tree.transactions.back_off(conflicts)
+        moves = await tree.lookup.learn_moves()
+        entry = await tree.kv.get(ENTRIES, top.key)
+        if not entry.found or Header.from_value(top.path, entry.value).directory_id != top.id:
+            return
+        top = replace(top, version=entry.version)
+
+
+@dataclass(slots=True)
+class _Walk:
+    """One depth-first pass that removes a directory tree in batched transactions.
+
+    ``most`` is the target number of entries per transaction, which grows while there are no conflicts. ``moves`` is the
+    version of :data:`gostore.services.fs.namespace.lookup.MOVED` from before the tree was read.
+    """
+
+    tree: Tree
+    top: _Link
+    removed: RemovalProgress
+    most: int
+    moves: int
+    batch: _Batch = field(default_factory=_Batch)
+
+    async def run(self) -> None:
+        """Traverse the tree and commit the removals. The stack holds at most one page per level."""
+        stack: list[_Link | _ScannedPage] = [self.top]
+        while stack:
+            item = stack.pop()
+            if isinstance(item, _Link):
+                siblings = [item]
+                while len(siblings) < LOOKED_AT_ONCE and stack and isinstance(link := stack[-1], _Link):
+                    siblings.append(link)
+                    stack.pop()
+                stack += reversed(await gather_bounded([partial(self._look, link) for link in siblings]))
+                continue
+            remaining = [link for link in item.below if link.key not in self.batch.directories]
+            if remaining:
+                # If the directory was entered before, its page is partly stale, so scan it again.
+                stack += [item.link] if item.entered else [item, *remaining]
+                item.entered = True
+                continue
+            self.batch.add(item)
+            if not item.whole:
+                stack.append(item.link)
+            if not item.whole or not stack or self.batch.removed.entries >= self.most:
+                if self.top.key not in self.batch.directories:
+                    self.batch.reads.append(PointRead(INTENTS, MOVED, self.moves))
+                await self.batch.commit(self.tree, self.removed)
+                self.batch = _Batch()
+                self.most = min(2 * self.most, REMOVE_PAGE)
+
+    async def _look(self, link: _Link) -> _ScannedPage:
+        """Scan the first page of a directory and split it into files and subdirectories.
+
+        Raises ``Conflict`` if the directory no longer exists.
+        """
+        page = await self._first_page(link)
+        if not page.entries:
+            raise Conflict(f"{link.path} was removed meanwhile")
+        prefix = own_key(link.id)
+        below: list[_Link] = []
+        files: list[tuple[PointRead, bool]] = []
+        for entry in page.entries:
+            name = entry.key[len(prefix) :]
+            if not name:
+                continue
+            header = Header.from_value(paths.child(link.path, name), entry.value)
+            if header.is_directory:
+                below.append(_Link(link.id, name, header.directory_id, header.path, entry.version))
+            else:
+                files.append((PointRead(ENTRIES, entry.key, entry.version), _has_chunks(header)))
+        return _ScannedPage(link, tuple(below), tuple(files), page.ranges, page.next_start is None)
+
+    async def _first_page(self, link: _Link) -> Page:
+        """Read the first page of a directory from db, halving the page size while it is too large for a message."""
+        limit = max(self.most, 2)  # the directory's own object and one more
+        while True:
+            try:
+                return await self.tree.kv.scan(ENTRIES, own_key(link.id), limit=limit)
+            except TooLarge:
+                if limit == 2:
+                    raise
+                limit = max(limit // 2, 2)

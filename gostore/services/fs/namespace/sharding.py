@@ -1,0 +1,101 @@
+"""Sharding of the namespace: which db shard holds a directory, and which shard's log deduplicates a client's write.
+
+All entries of a directory are in one shard, determined by the directory's ID, and each shard has a replicated log. Over
+time, a path may refer to different directories, because directories are deleted, renamed or replaced. Different
+attempts of one write may therefore see different directories. At-most-once execution rests on this rule:
+
+    *The log that decides a client's write depends only on the request*: it is the log that the request names, or else
+    the one derived from its path. It never depends on the directory to which the path currently refers. Every
+    transaction of an attempt is coordinated by that log.
+
+All attempts thus reach the same log, which remembers the outcome of each request ID. This is free if the directory is
+in that shard anyway, so a new directory gets an ID whose shard is the *home* shard of its path. A directory that was
+renamed, or created by an earlier release, is in another shard, and a write to it then spans two shards. The node
+reports this to the client, which names the directory's actual log in its next write to that directory.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final
+
+from gostore.core.tokens import shard_of
+
+ENTRIES: Final = "fs"
+"""Name of the db container that holds directories and file headers."""
+INTENTS: Final = "fs.intents"
+"""Name of the db container that holds the intents of writes in flight (:mod:`gostore.services.fs.content.intents`)."""
+SEPARATOR: Final = "/"
+ROOT_ID: Final = "root"
+
+SPARE_IDS_MAX: Final = 4
+"""Maximum number of unused random directory IDs cached per shard, at 100 bytes each.
+
+With a higher value, fewer random IDs must be generated to find one in a new directory's home shard.
+"""
+
+_NAMED: Final = re.compile(r".*@([0-9]{1,4})", re.DOTALL)
+
+
+def entry_key(directory_id: str, name: str) -> str:
+    return f"{directory_id}{SEPARATOR}{name}"
+
+
+def own_key(directory_id: str) -> str:
+    """Return the db key of a directory's own object, the marker that exists as long as the directory does."""
+    return f"{directory_id}{SEPARATOR}"
+
+
+class NamespaceShards:
+    """Maps file system keys and paths to db shards ("logs"), and generates IDs and keys that fall in a given shard.
+
+    It does no I/O. Its only state is a cache of generated IDs.
+    """
+
+    def __init__(self, shards: int) -> None:
+        self._shards = shards
+        self._names: dict[int, str] = {}
+        self._tried = 0
+        self._spare: dict[int, list[str]] = {}
+
+    def of(self, key: str) -> int:
+        """Return the number of the shard that stores the db object ``key``."""
+        return shard_of(key, SEPARATOR, self._shards)
+
+    def home(self, names: tuple[str, ...]) -> int:
+        """Return the home shard of a path, in which any directory created at that path is placed."""
+        return shard_of(SEPARATOR.join(names) or ROOT_ID, None, self._shards)
+
+    def deciding(self, client: str, folder: tuple[str, ...]) -> int:
+        """Return the shard whose log coordinates and deduplicates a client's write in ``folder``.
+
+        This is the folder's home shard, unless the client ID names another in the form ``NAME@LOG``.
+        """
+        named = _NAMED.fullmatch(client)
+        return int(named[1]) if named is not None and int(named[1]) < self._shards else self.home(folder)
+
+    def key_in(self, log: int, name: str) -> str:
+        """Return a db key that ends in ``name`` and belongs to the shard ``log``."""
+        while log not in self._names:
+            candidate = f"log-{self._tried}"
+            self._names.setdefault(self.of(own_key(candidate)), candidate)
+            self._tried += 1
+        return entry_key(self._names[log], name)
+
+    def directory_id(self, names: tuple[str, ...], new_id: Callable[[], str]) -> str:
+        """Return a random ID, in the path's home shard, for a new directory at ``names``.
+
+        Generated IDs that fall in other shards are cached for later directories.
+        """
+        home = self.home(names)
+        if spare := self._spare.get(home):
+            return spare.pop()
+        while True:
+            candidate = new_id()
+            log = self.of(own_key(candidate))
+            if log == home:
+                return candidate
+            others = self._spare.setdefault(log, [])
+            if len(others) < SPARE_IDS_MAX:
+                others.append(candidate)

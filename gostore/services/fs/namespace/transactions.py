@@ -1,0 +1,274 @@
+"""The file system's db commits: at-most-once request IDs, retries after conflicts, and in-doubt resolution."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from hashlib import blake2b
+from typing import Any, Final, TypeVar
+
+from gostore.core.errors import BadRequest, Conflict, Forgotten, GoStoreError
+from gostore.core.keyvalue import CommitResult, KeyValue, PointRead, Read, RequestId, RequestIds, Write
+from gostore.env import Env
+from gostore.services.fs.namespace.sharding import INTENTS, NamespaceShards
+
+T = TypeVar("T")
+
+CONFLICT_RETRIES_MAX: Final = 24
+"""Maximum number of attempts of a transaction that keeps conflicting.
+
+With a higher value, more operations on contended names eventually succeed. With a lower value, callers get the error
+sooner.
+"""
+BACK_OFF_S: Final = 0.002
+"""Initial upper bound, in seconds, of the random backoff after a conflict; doubles up to ``BACK_OFF_S_MAX``."""
+BACK_OFF_S_MAX: Final = 0.1
+COMMIT_REPEATS_MAX: Final = 3
+"""Maximum number of retries, with the same request ID, of a commit whose outcome is unknown."""
+SEALS_MAX: Final = 1024
+"""Maximum number of in-doubt commits that one node resolves ("seals") concurrently.
+
+Garbage left by further in-doubt commits remains until something else triggers a collection.
+"""
+SEAL_PAUSE_S: Final = (0.25, 30.0)
+"""Initial and maximum backoff, in seconds, between attempts to resolve an in-doubt commit while db is unavailable."""
+NEVER: Final = 2**62
+"""An object version that never occurs. A transaction that requires it is certain to conflict."""
+
+ATTEMPTS_MAX: Final = 32
+"""Number of request IDs reserved per :class:`ClientRequest`. It must exceed :data:`CONFLICT_RETRIES_MAX`."""
+
+GIVEN_UP: Final = "given up"
+"""Name of a db object that never exists, which is used to fence off a client's write.
+
+A conflict on this object, recorded under one of the write's request IDs, makes every node stop retrying.
+"""
+
+
+@dataclass(slots=True)
+class ClientRequest:
+    """The identity and state of a client's write that takes effect at most once, even if retried on several nodes.
+
+    Every node commits its first attempt under the same request ID, its second attempt (after a conflict) under the next
+    ID, and so on. db remembers the outcome of each ID, so a later node replays an earlier node's conflicts and then
+    finds its commit. All nodes use the same ``log``, whatever the path refers to by then
+    (:mod:`gostore.services.fs.namespace.sharding`).
+
+    - ``settled_below``: the client no longer awaits requests with smaller numbers, so db rejects their late attempts.
+    - ``repeated``: an earlier attempt may have taken effect.
+    - ``done_before``: this node found that an earlier attempt did take effect.
+    - ``committed``: the version that db assigned to the commit, which is the same on every node.
+    - ``nearer``: the shard that holds the directory, if it is not ``log``. Naming it avoids a cross-shard commit.
+    """
+
+    client: str
+    number: int
+    settled_below: int
+    repeated: bool
+    attempts: int = 0
+    done_before: bool = False
+    committed: int = 0
+    log: int = 0
+    nearer: int | None = None
+
+    @classmethod
+    def from_wire(cls, wire: Any, repeated: bool) -> ClientRequest:
+        """Parse a request identity of the form ``[client, number, settled_below]``. Raises ``BadRequest``."""
+        match wire:
+            case [str(client), int(number), int(below)] if client and 0 < below <= number < 1 << 56:
+                return cls(client, number, below, repeated)
+        raise BadRequest(f"request = {wire!r:.100}: expected [client, number, settled below]")
+
+    def next_id(self) -> RequestId:
+        """Allocate and return the db request ID for this write's next commit attempt."""
+        sequence = self.number * ATTEMPTS_MAX + self.attempts
+        self.attempts += 1
+        return RequestId(self.client, sequence, self.settled_below * ATTEMPTS_MAX)
+
+    @property
+    def better(self) -> int | None:
+        """The shard that the client should name in its next write to this directory, to avoid a cross-shard commit.
+
+        None if the current choice is right, or if the client does not name shards.
+        """
+        return self.nearer if "@" in self.client else None
+
+    @property
+    def write_id(self) -> str:
+        """The ID of this write, derived from the client and request number, so it is the same on every node."""
+        return blake2b(f"{self.number} {self.client}".encode(), digest_size=12).hexdigest()
+
+
+class Transactions:
+    """Commits one node's file system transactions to db, with retries and resolution of in-doubt commits.
+
+    ``client`` is the name used in request IDs, and must be unique across all nodes and incarnations. ``shards`` is the
+    number of db shards.
+    """
+
+    def __init__(self, env: Env, kv: KeyValue, client: str, shards: int = 1) -> None:
+        self.logs = NamespaceShards(shards)
+        self._env = env
+        self._kv = kv
+        self._requests = RequestIds(client)
+        self._sealing = 0
+        self.conflicts = 0
+        self.on_sealed: Callable[[], None] = lambda: None
+        """A callback that is invoked once an in-doubt commit is resolved and can no longer take effect later."""
+
+    @property
+    def sealing(self) -> int:
+        """The number of in-doubt commits that are being resolved in the background."""
+        return self._sealing
+
+    async def commit(
+        self, reads: Sequence[Read], writes: Sequence[Write], request: ClientRequest | None = None
+    ) -> CommitResult:
+        """Commit a transaction, retrying while its outcome is unknown. ``request`` identifies a client's write.
+
+        The request's log decides the outcome, because the shard of the first write coordinates a transaction and
+        remembers its result. Raises db's errors. If db never gives an outcome, this raises the first indefinite error,
+        because a definite failure of a retry says nothing about the earlier attempt.
+        """
+        own = self._requests.new()
+        request_id = own if request is None else request.next_id()
+        if request is not None and writes:
+            writes = self._begin_in(request, writes)
+        in_doubt = True
+        try:
+            committed = await self._attempts(request_id, reads, writes, request is not None and request.repeated)
+            in_doubt = False
+            if request is not None:
+                request.committed = committed.versions.get(request.log, committed.version)
+            return committed
+        except GoStoreError as error:
+            in_doubt = not error.definite
+            if request is not None and error.details.get("key") == self._given_up(request):
+                raise Conflict(
+                    "another node has refused this write, and ended its attempts: write it again", ended=True
+                ) from None
+            raise
+        finally:
+            if not (in_doubt and self._seal_later(request_id, own, writes)):
+                self._requests.settle(own)
+
+    def _begin_in(self, request: ClientRequest, writes: Sequence[Write]) -> list[Write]:
+        """Reorder ``writes`` so that the first is in the request's shard, which then coordinates the transaction.
+
+        If no write is in that shard, a no-op write is prepended.
+        """
+        for index, write in enumerate(writes):
+            if self.logs.of(write.key) == request.log:
+                return [write, *writes[:index], *writes[index + 1 :]]
+        return [Write("delete", INTENTS, self.logs.key_in(request.log, request.write_id)), *writes]
+
+    def _given_up(self, request: ClientRequest) -> str:
+        return self.logs.key_in(request.log, GIVEN_UP)
+
+    async def end(self, request: ClientRequest, attempts: int = 0) -> bool:
+        """Fence off a client's write, so that no attempt on any node can take effect from now on.
+
+        Returns whether an attempt had already committed. ``attempts`` is the minimum number of request IDs to use up.
+        This is needed for nodes of earlier releases, which ignore the fence and continue with the next ID, up to that
+        many attempts.
+        """
+        impossible = PointRead(INTENTS, self._given_up(request), NEVER)
+        while request.attempts < ATTEMPTS_MAX:
+            try:
+                # This read always conflicts, so the call succeeds only if an earlier commit used this request ID.
+                await self.commit([impossible], [], request)
+                return True
+            except Conflict as error:
+                if "ended" in error.details and request.attempts >= attempts:
+                    break
+        return False
+
+    async def _attempts(
+        self, request_id: RequestId, reads: Sequence[Read], writes: Sequence[Write], repeated: bool
+    ) -> CommitResult:
+        doubt: GoStoreError | None = None
+        for _ in range(COMMIT_REPEATS_MAX + 1):
+            try:
+                return await self._kv.commit(
+                    reads, writes, request_id=request_id, repeated=repeated or doubt is not None
+                )
+            except Conflict:
+                raise
+            except GoStoreError as error:
+                if doubt is None:
+                    if error.definite:
+                        raise
+                    doubt = error
+        assert doubt is not None, "only a commit with an unknown outcome is retried"
+        raise doubt
+
+    def _seal_later(self, request_id: RequestId, own: RequestId, writes: Sequence[Write]) -> bool:
+        """Start resolving an in-doubt commit in the background, and return whether that was started.
+
+        ``own`` is this node's request ID, which stays pending until the commit is resolved.
+        """
+        if not writes or self._sealing >= SEALS_MAX:
+            return False
+        try:
+            self._env.tasks.start(self._seal(request_id, own, writes[0]), name="seal a commit in doubt")
+        except RuntimeError:  # the node is stopping
+            return False
+        self._sealing += 1
+        return True
+
+    async def _seal(self, request_id: RequestId, own: RequestId, write: Write) -> None:
+        """Resolve an in-doubt commit by submitting an always-conflicting transaction under the same request ID.
+
+        Whichever of the two arrives first decides the outcome. Otherwise the commit could take effect after a garbage
+        collection that assumed it had not. Both reach the same log, because the shard of a transaction's first write
+        coordinates it.
+        """
+        impossible = PointRead(write.container, write.key, NEVER)
+        pause_s, pause_max_s = SEAL_PAUSE_S
+        try:
+            while True:
+                try:
+                    await self._kv.commit([impossible], [], request_id=request_id, repeated=True)
+                    return
+                except (Conflict, Forgotten):  # Forgotten: the ID is older than the log remembers, so it is decided
+                    return
+                except GoStoreError as error:
+                    self._env.log.info("a commit stays in doubt: %s", error)
+                await asyncio.sleep(pause_s)
+                pause_s = min(2 * pause_s, pause_max_s)
+        finally:
+            self._sealing -= 1
+            self._requests.settle(own)
+            self.on_sealed()
+
+    async def retry(self, attempt: Callable[[], Awaitable[T]], what: str, conflicted: Callable[[], None]) -> T:
+        """Run ``attempt`` until it does not conflict, at most :data:`CONFLICT_RETRIES_MAX` times, with backoff.
+
+        ``conflicted`` is called after each conflict. ``what`` names the path in the final error.
+        """
+        for number in range(1, CONFLICT_RETRIES_MAX + 1):
+            try:
+                return await attempt()
+            except Conflict as error:
+                if "ended" in error.details:
+                    raise
+                self.conflicts += 1
+                conflicted()
+                if number == CONFLICT_RETRIES_MAX:
+                    raise Conflict(
+                        f"{what}: it was changed by others during each of {number} attempts ({error.message}); "
+                        "try again"
+                    ) from error
+            await self.back_off(number)
+        raise AssertionError("unreachable")
+
+    async def back_off(self, number: int) -> None:
+        await asyncio.sleep(self._env.rng.uniform(0, min(BACK_OFF_S * 2**number, BACK_OFF_S_MAX)))
+
+    def new_id(self) -> str:
+        """Return a random 96-bit ID as hex digits, unique among the cluster's directories, writes and intents."""
+        return f"{self._env.rng.getrandbits(96):024x}"
+
+    def stamp(self) -> int:
+        return self._env.hlc.tick(self._env.wall_ms())

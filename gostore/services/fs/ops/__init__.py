@@ -1,0 +1,1 @@
+"""File operations that take several steps: uploads, partial writes, renames and batches."""

@@ -1,0 +1,234 @@
+"""Renames and copies, which change only headers and directory links and never move file content.
+
+Moving a directory changes a single link. A file's header may move from a key that a running garbage collection has not
+yet scanned to one that it has already scanned. The file's chunks are therefore announced in an intent and pinned, as
+for a new write (:mod:`gostore.services.fs.content.intents`, :mod:`gostore.services.fs.maintenance.gc`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final, TypeVar
+
+from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, IsADirectory
+from gostore.core.keyvalue import PointRead, Read, Write
+from gostore.services.fs import path as paths
+from gostore.services.fs.attributes import ALWAYS, Condition
+from gostore.services.fs.cluster_interfaces import gather_bounded
+from gostore.services.fs.content.intents import Intent
+from gostore.services.fs.header import Header, check
+from gostore.services.fs.namespace.sharding import ENTRIES, entry_key
+from gostore.services.fs.namespace.tree import EntryLookup
+from gostore.services.fs.ops.uploads import WriterContext
+
+T = TypeVar("T")
+
+COPY_PAGE: Final = 100
+
+
+@dataclass(slots=True)
+class _ChunkReservation:
+    """Protects existing chunks from garbage collection, with an intent, while a rename or copy writes a header."""
+
+    shop: WriterContext
+    intent: Intent | None = None
+    keys: dict[str, None] = field(default_factory=dict)
+    attempts: int = 0
+
+    async def hold(self, directory_id: str, header: Header) -> tuple[list[Read], list[Write]]:
+        """Add the header's chunks to the intent and pin them on their owners.
+
+        Returns the reads and writes that consume the intent in the header's transaction.
+        """
+        self.attempts += 1
+        new = [chunk for chunk in header.referenced() if chunk.key not in self.keys]
+        if new:
+            if self.intent is None:
+                self.intent = await self.shop.intents.open(directory_id, new)
+            else:
+                await self.shop.intents.extend(self.intent, new)
+            await self.shop.replicas.hold(new)
+            self.keys.update(dict.fromkeys(chunk.key for chunk in new))
+        return await self.shop.intents.consume(self.intent) if self.intent is not None else ([], [])
+
+
+async def move(
+    shop: WriterContext,
+    source: str,
+    target: str,
+    *,
+    overwrite: bool = False,
+    condition: Condition = ALWAYS,
+    replacing: Condition = ALWAYS,
+) -> Header:
+    """Rename a file or directory atomically, creating missing parents of the target, and return its header.
+
+    With ``overwrite``, an existing file at the target is replaced. ``condition`` is a precondition on the source, and
+    ``replacing`` one on the target. Raises ``NotFound``, ``AlreadyExists``, ``PreconditionFailed``, or ``BadRequest``
+    for the root or for moving a directory into itself.
+    """
+    tree = shop.tree
+    old, new = _both(shop, source, target)
+    if new[: len(old)] == old:
+        if new == old:
+            return await tree.find(source)
+        raise BadRequest(f"{paths.join(old)} cannot be moved into itself, to {paths.join(new)}")
+    if old[: len(new)] == new:
+        raise AlreadyExists(f"{paths.join(new)} exists: it is the directory that {paths.join(old)} is in")
+
+    async def attempt(announced: _ChunkReservation) -> tuple[Header, Header | None]:
+        moves = tree.lookup.moves
+        origin = await tree.entry(old)
+        assert origin.header is not None, "entry() raises"
+        check(condition, origin.header.path, origin.header)
+        header = replace(origin.header, path=paths.join(new))
+        destination = await _aim(shop, new, header, overwrite, replacing)
+        reads: list[Read] = [PointRead(ENTRIES, entry_key(origin.directory_id, old[-1]), origin.version)]
+        more_reads, writes = await tree.guard(destination, new)
+        reads += more_reads
+        writes += [
+            Write("delete", ENTRIES, entry_key(origin.directory_id, old[-1])),
+            Write("set", ENTRIES, entry_key(destination.directory_id, new[-1]), header.to_value()),
+        ]
+        more_reads, more_writes = (
+            await tree.lookup.moved(moves)
+            if header.is_directory
+            else await announced.hold(destination.directory_id, header)
+        )
+        await tree.transactions.commit(reads + more_reads, writes + more_writes)
+        tree.made(destination)
+        if header.is_directory:
+            tree.lookup.removed(origin.directory_id, old[-1], header.directory_id)
+        return header, destination.header
+
+    await tree.ready()
+    header, replaced = await _announcing(shop, lambda announced: tree.retry(lambda: attempt(announced), old, new))
+    if replaced is not None and replaced.size:
+        shop.collector.want()
+    shop.env.events.publish("fs_move", path=paths.join(old), target=header.path)
+    return header
+
+
+async def copy(
+    shop: WriterContext, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
+) -> Header:
+    """Copy a file by writing a new header that shares its chunks. Raises the same errors as :func:`move`."""
+    tree = shop.tree
+    old, new = _both(shop, source, target)
+    write_id = tree.transactions.new_id()
+
+    async def attempt(announced: _ChunkReservation) -> Header:
+        origin = await tree.entry(old)
+        assert origin.header is not None, "entry() raises"
+        if origin.header.is_directory:
+            raise IsADirectory(f"{origin.header.path} is a directory; copy it recursively")
+        destination = await _aim(shop, new, origin.header, overwrite, replacing)
+        version = destination.header.version + 1 if destination.header is not None else 1
+        header = replace(
+            origin.header.alone(), path=paths.join(new), version=version, write_id=write_id,
+            mtime=tree.transactions.stamp(),
+        )  # fmt: skip
+        reads, writes = await announced.hold(destination.directory_id, header)
+        header = tree.with_past(header, destination.header)
+        more_reads, more_writes = await tree.guard(destination, new)
+        writes = [
+            Write("set", ENTRIES, entry_key(destination.directory_id, new[-1]), header.to_value()),
+            *writes,
+            *more_writes,
+        ]
+        await tree.transactions.commit([*reads, *more_reads], writes)
+        tree.made(destination)
+        return header
+
+    await tree.ready()
+    if old == new:
+        raise BadRequest(f"{paths.join(old)} cannot be copied onto itself")
+    header = await _announcing(shop, lambda announced: tree.retry(lambda: attempt(announced), new, old))
+    if overwrite:
+        shop.collector.want()
+    return header
+
+
+async def copy_tree(shop: WriterContext, source: str, target: str, *, overwrite: bool = False) -> int:
+    """Copy a directory recursively, not atomically, and return the number of entries copied."""
+    old, new = _both(shop, source, target)
+    if new[: len(old)] == old:
+        raise BadRequest(f"{paths.join(old)} cannot be copied into itself, to {paths.join(new)}")
+    count = 0
+
+    async def one(header: Header, target: str) -> None:
+        nonlocal count
+        if header.is_directory:
+            directory = await shop.tree.mkdir(target, attributes=header.attributes)
+            if header.attributes != directory.attributes:  # the directory already existed
+                await shop.tree.change(target, lambda it: replace(it, attributes=header.attributes))
+        else:
+            await copy(shop, header.path, target, overwrite=overwrite)
+        count += 1
+
+    top = await shop.tree.find(source)
+    await one(top, paths.join(new))
+    try:
+        await _copy_below(shop, top.path, paths.join(new), one)
+    except GoStoreError as error:
+        error.definite = False  # a part was copied
+        raise
+    return count
+
+
+async def _copy_below(
+    shop: WriterContext, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]
+) -> None:
+    """Call ``one(header, target path)`` for every entry in the tree below the directory ``source``."""
+    stack = [(source, target)]
+    while stack:
+        here, there = stack.pop()
+        start: str | None = ""
+        while start is not None:
+            page = await shop.tree.children(here, start, COPY_PAGE)
+            start = page.next_start
+            below = [(child, paths.child(there, child.name)) for child in page.children]
+            await gather_bounded([partial(one, *child) for child in below])
+            stack += [(child.path, path) for child, path in below if child.is_directory]
+
+
+def _both(shop: WriterContext, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    old, new = shop.tree.parts(source), shop.tree.parts(target)
+    if not old or not new:
+        raise BadRequest("the root cannot be moved, copied or replaced; name a file or directory in it")
+    return old, new
+
+
+async def _aim(
+    shop: WriterContext, names: tuple[str, ...], header: Header, overwrite: bool, replacing: Condition
+) -> EntryLookup:
+    """Look up the target entry of a rename or copy. Raises ``AlreadyExists`` if it must not be replaced."""
+    destination = await shop.tree.entry_for(names, replacing)
+    check(replacing, paths.join(names), destination.header)
+    if destination.header is not None and (not overwrite or destination.header.is_directory or header.is_directory):
+        kind = " and is a directory" if destination.header.is_directory else ""
+        hint = "" if kind or header.is_directory else "; ask for it to be overwritten, or choose another name"
+        raise AlreadyExists(f"{destination.header.path} exists{kind}{hint}")
+    return destination
+
+
+async def _announcing(shop: WriterContext, job: Callable[[_ChunkReservation], Awaitable[T]]) -> T:
+    """Run ``job`` with an intent for the chunks that it reuses; close the intent on success, abort it on failure."""
+    announced = _ChunkReservation(shop)
+    try:
+        result = await job(announced)
+    except BaseException:
+        if announced.intent is not None:
+            try:
+                await shop.intents.give_up(announced.intent)
+            except GoStoreError:
+                pass
+            shop.collector.want()  # the chunks' file may have been deleted in the meantime
+        raise
+    if announced.intent is not None:
+        shop.intents.consumed(announced.intent)
+        if announced.attempts > 1:
+            shop.collector.want()  # an earlier attempt may have pinned chunks of a version that is gone
+    return result

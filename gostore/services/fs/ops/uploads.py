@@ -1,0 +1,491 @@
+"""The write path: split streamed content into chunks, store them on the ring, and commit the file's header.
+
+A chunked write commits an intent, then stores the chunks, then commits the header
+(:mod:`gostore.services.fs.content.intents` explains why). The file exists once its header is committed. A small file is
+stored inline in its header and needs no intent. Single-call writes, upload sessions and REST uploads all use
+:class:`Writer`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from gostore.config import FsConfig
+from gostore.core.errors import (
+    BadRequest,
+    Conflict,
+    Corrupt,
+    GoStoreError,
+    NotADirectory,
+    NotFound,
+    TooLarge,
+    Unavailable,
+)
+from gostore.core.keyvalue import Read, Write
+from gostore.env import Env
+from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
+from gostore.services.fs.content.intents import Intent, Intents
+from gostore.services.fs.content.replicas import Replicas
+from gostore.services.fs.content.transfer_budget import UNCOUNTED_BYTES, TransferBudget
+from gostore.services.fs.header import CHUNKS_MAX, LINK_TYPE, Chunk, Content, Header, check_type
+from gostore.services.fs.maintenance.gc import Collector
+from gostore.services.fs.maintenance.lost_files import damaged_file_error
+from gostore.services.fs.mime import ASCII, CharsetDetector, guess_type, is_text, names_charset
+from gostore.services.fs.namespace.transactions import ClientRequest, Transactions
+from gostore.services.fs.namespace.tree import MakeContent, Tree
+from gostore.services.fs.ops.partial_write import check_size, splice
+from gostore.services.fs.path import join
+
+BATCH_CHUNKS: Final = 4
+"""Number of full chunks that a streaming write buffers before storing them.
+
+A higher value needs fewer commits of the intent, but more memory.
+"""
+SESSIONS_MAX: Final = 64
+"""Maximum number of open upload sessions per node. They share the budget of
+:mod:`gostore.services.fs.content.transfer_budget`.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class WriterContext:
+    """The node's components and configuration that file writes, renames and copies depend on."""
+
+    env: Env
+    config: FsConfig
+    transactions: Transactions
+    tree: Tree
+    intents: Intents
+    replicas: Replicas
+    collector: Collector
+    room: TransferBudget
+
+
+@dataclass(frozen=True, slots=True)
+class WritePosition:
+    """The position of a partial write in a file. An ``offset`` of None appends; ``cut`` truncates after the write.
+
+    A gap beyond the end of the file is filled with zeros. A missing file is treated as empty.
+    """
+
+    offset: int | None = None
+    cut: bool = False
+
+
+class Writer:
+    """A streaming write of one file, which takes effect atomically on :meth:`commit`.
+
+    Add content with :meth:`take` or :meth:`append`, then call :meth:`commit` or :meth:`abort`. One batch of chunks is
+    buffered while the previous one is stored, so at most two batches are in memory, and less if many files are written
+    concurrently (:mod:`gostore.services.fs.content.transfer_budget`).
+
+    An empty ``type_`` is guessed from the file name. ``attributes`` are the attributes to set
+    (:mod:`gostore.services.fs.attributes`). ``place`` selects a partial write; None replaces the whole file.
+    ``request`` identifies a write that the client may retry.
+
+    The constructor raises ``BadRequest`` for an invalid path, type or attribute, and ``TooLarge`` for an offset beyond
+    the maximum file size. Any later error aborts the write and discards its data.
+    """
+
+    def __init__(
+        self,
+        shop: WriterContext,
+        path: str,
+        type_: str,
+        attributes: Mapping[str, Any] | None = None,
+        condition: Condition = ALWAYS,
+        place: WritePosition | None = None,
+        request: ClientRequest | None = None,
+    ) -> None:
+        self._shop = shop
+        self._request = request
+        self.names = shop.tree.parts(path)
+        if not self.names:
+            raise BadRequest("/ is a directory; name a file in it")
+        self.path = path
+        self._guessed = guess_type(join(self.names))
+        self._type = check_type(type_ or self._guessed) if place is None or type_ else ""
+        self._attributes = attributes or {}
+        Attributes.from_wire(self._attributes)
+        self._condition = condition
+        self._place = place
+        if place is not None and place.offset is not None:
+            check_size(place.offset, self.chunk_size_bytes)
+        self._begun_s = asyncio.get_running_loop().time()
+        self._hash = hashlib.sha256()
+        self._text = CharsetDetector() if place is not None or is_text(self._type) else None
+        self._whole: CharsetDetector | None = None
+        """For a partial write, the charset detector for the file's entire new content, if that was available."""
+        self._buffer = bytearray()
+        self._chunks: list[Chunk] = []
+        self._intent: Intent | None = None
+        self._storing: asyncio.Task[list[Chunk] | GoStoreError] | None = None
+        # Slots of the node's transfer budget: those held for the buffer, and those for the batch being stored.
+        self._held = self._held_storing = 0
+        self._splices = 0
+        self._content: Content | None = None
+        self.size = 0
+        self.wanted = True
+        """Whether a client still waits for this write. Set it to False to stop retrying failed chunk stores."""
+
+    def take(self, data: bytes | memoryview) -> None:
+        """Buffer more content without storing any of it. The caller must limit the amount."""
+        self._hash.update(data)
+        if self._text is not None:
+            self._text.feed(bytes(data))
+        self._buffer += data
+        self.size += len(data)
+
+    async def append(self, data: bytes | memoryview) -> None:
+        """Add content, and store full batches of chunks in the background so that memory stays bounded.
+
+        Raises any error from storing earlier content.
+        """
+        try:
+            await self._make_room(len(data))
+            self.take(data)
+            if len(self._buffer) >= BATCH_CHUNKS * self.chunk_size_bytes:
+                await self._stored()
+                self._store_full_chunks()
+        except BaseException:  # including cancellation: discard the partial write
+            self.abort()
+            raise
+
+    async def ready(self) -> None:
+        """Wait until the transfer budget allows more content. For backpressure, call this before reading input."""
+        await self._make_room(min(UNCOUNTED_BYTES, self.chunk_size_bytes))
+
+    async def _make_room(self, size: int) -> None:
+        """Acquire enough budget slots for the buffer plus ``size`` bytes. If none is free, flush the buffer first."""
+        room = self._shop.room
+        if not self._held and len(self._buffer) + size <= UNCOUNTED_BYTES:
+            return
+        while self._held * self.chunk_size_bytes < len(self._buffer) + size:
+            if room.try_take():
+                self._held += 1
+            elif self._storing is not None:
+                await self._stored()
+            elif len(self._buffer) >= self.chunk_size_bytes:
+                self._store_full_chunks()
+            elif self._held:
+                return  # the data that completes a chunk may spill over into the next
+            else:
+                await room.take()
+                self._held += 1
+
+    async def commit(self) -> Header:
+        """Store the remaining content, commit the file, and return its header.
+
+        Raises the errors of db and of the nodes that store the chunks.
+        """
+        try:
+            await self._stored()
+            if self._place is not None:
+                header, before = await self._put(self._splice)
+            elif self._intent is None and (not self.size or self.size <= self._shop.config.inline_size_bytes_max):
+                header, before = await self._put(Content(self.size, self._hash.hexdigest(), bytes(self._buffer)))
+            else:
+                self._chunks += await self.keep(self._cut(len(self._buffer)))
+                header, before = await self._put(Content(self.size, self._hash.hexdigest(), None, tuple(self._chunks)))
+        except BaseException:
+            self.abort()
+            raise
+        self._leave()
+        repeated = self._request is not None and self._request.repeated
+        # Chunks of the replaced version, of a retried splice or of an earlier attempt may now be unreferenced.
+        if repeated or self._splices > 1 or (before is not None and any(True for _ in before.referenced())):
+            self._shop.collector.want()
+        self._shop.env.events.publish(
+            "fs_write",
+            path=header.path,
+            size=header.size,
+            version=header.version,
+            chunks=len(header.chunks),
+            write=header.write_id,
+            repeated=repeated,
+            done_before=self._request is not None and self._request.done_before,
+            commit=self._request.committed if self._request is not None else 0,
+            duration_s=asyncio.get_running_loop().time() - self._begun_s,
+        )
+        return header
+
+    async def _put(self, content: Content | MakeContent) -> tuple[Header, Header | None]:
+        headers = await self._shop.tree.put(
+            self.path, self._type, content, self._consume, self._attributes_after, self._condition,
+            check_type(self._guessed), self._request,
+        )  # fmt: skip
+        if self._intent is not None:
+            self._shop.intents.consumed(self._intent)
+            self._intent = None
+        return headers
+
+    async def _consume(self) -> tuple[list[Read], list[Write]]:
+        return await self._shop.intents.consume(self._intent) if self._intent is not None else ([], [])
+
+    def _attributes_after(self, before: Header | None) -> Attributes:
+        """Return the new version's attributes: those kept from ``before``, the detected charset, and those given."""
+        attributes = before.attributes if before is not None and before.type != LINK_TYPE else Attributes()
+        if self._place is None:
+            attributes = attributes.lasting()
+            if self._text is not None and not names_charset(self._type):
+                attributes = replace(attributes, charset=self._text.charset())
+        else:
+            attributes = replace(attributes, modified_ns=None, charset=self._charset_after(before))
+        return attributes.changed(self._attributes)
+
+    def _charset_after(self, before: Header | None) -> str:
+        """Return the file's charset after a partial write, or "" if that would require reading the rest of it."""
+        assert self._place is not None
+        assert self._text is not None
+        type_ = self._type or (before.type if before is not None else self._guessed)
+        if not is_text(type_) or names_charset(type_):
+            return ""
+        if self._whole is not None:
+            return self._whole.charset()
+        old_charset = before.attributes.charset if before is not None else ASCII
+        if old_charset == ASCII:
+            return self._text.charset()  # the rest is ASCII, so the position of the new bytes does not matter
+        at_end = before is not None and self._place.offset in {None, before.size}
+        return old_charset if old_charset == "utf-8" and at_end and self._text.is_utf8() else ""
+
+    async def _splice(self, before: Header | None) -> Content:
+        assert self._place is not None, "commit() checks this"
+        old = before.content if before is not None else None
+        self._whole = None
+        self._splices += 1
+        try:
+            return await splice(self, old, self._place.offset, self._place.cut)
+        except (Unavailable, Corrupt) as error:
+            # The old chunks may have been collected because the file was overwritten or deleted concurrently.
+            if before is not None:
+                try:
+                    same = (await self._shop.tree.find(self.path)).etag == before.etag
+                except (NotFound, NotADirectory):
+                    same = False
+                if not same:
+                    raise Conflict(f"{self.path} was changed meanwhile") from None
+            if isinstance(error, Corrupt):
+                raise damaged_file_error(self.path, error) from None
+            raise
+
+    # --- for batched writes: take(), prepare(), then header_after() in each commit attempt
+
+    def prepare(self, *, inline: bool) -> list[tuple[Chunk, bytes]]:
+        """Finalize the buffered content for a batched write, and return the chunks to store (none if ``inline``)."""
+        pieces = [] if inline else self._pieces(self._cut(len(self._buffer)))
+        data = bytes(self._buffer) if inline else None
+        self._content = Content(self.size, self._hash.hexdigest(), data, tuple(chunk for chunk, _ in pieces))
+        return pieces
+
+    def header_after(self, before: Header | None, write_id: str) -> Header:
+        """Build the header of the new file version that replaces ``before``. Call :meth:`prepare` first."""
+        assert self._content is not None, "prepare() comes first"
+        return self._shop.tree.next_header(
+            self.names, self._type, before, write_id, self._content, self._attributes_after(before)
+        )
+
+    # --- for splice()
+
+    @property
+    def chunk_size_bytes(self) -> int:
+        return self._shop.config.chunk_size_bytes
+
+    @property
+    def inline_size_bytes_max(self) -> int:
+        return self._shop.config.inline_size_bytes_max
+
+    def written(self) -> tuple[list[Chunk], bytes]:
+        """Return the data written so far: the chunks already stored, and the buffered bytes that follow them."""
+        return self._chunks, bytes(self._buffer)
+
+    def see_whole(self, data: bytes) -> None:
+        """Detect the charset from ``data``, the file's entire content after a partial write."""
+        self._whole = CharsetDetector()
+        self._whole.feed(data)
+
+    async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
+        return await self._shop.replicas.fetch(chunk, low, high)
+
+    async def keep(self, blocks: Sequence[bytes]) -> list[Chunk]:
+        """Split each block into chunks, add them to the intent, store them on their owners, and return them.
+
+        An empty block produces no chunks.
+        """
+        size = self.chunk_size_bytes
+        pieces = self._pieces(blocks)
+        if not pieces:
+            return []
+        chunks = [chunk for chunk, _ in pieces]
+        if len(self._chunks) + len(chunks) > CHUNKS_MAX:
+            raise TooLarge(f"{self.path}: a file has at most {CHUNKS_MAX} chunks of {size} bytes; write several files")
+        if self._intent is None:
+            repeated = self._request is not None and self._request.repeated
+            directory_id = await self._shop.tree.directory_for(self.names, self._condition, repeated=repeated)
+            self._intent = await self._shop.intents.open(directory_id, chunks)
+        else:
+            await self._shop.intents.extend(self._intent, chunks)
+        await self._shop.replicas.store(pieces, wanted=lambda: self.wanted)
+        return chunks
+
+    def _pieces(self, blocks: Sequence[bytes]) -> list[tuple[Chunk, bytes]]:
+        size = self.chunk_size_bytes
+        pieces = []
+        for block in blocks:
+            for offset in range(0, len(block), size):
+                data = block[offset : offset + size]
+                pieces.append((Chunk(hashlib.sha256(data).hexdigest(), len(data)), data))
+        return pieces
+
+    def _store_full_chunks(self) -> None:
+        blocks = self._cut(len(self._buffer) // self.chunk_size_bytes * self.chunk_size_bytes)
+        self._held_storing = min(self._held, len(blocks))
+        self._held -= self._held_storing
+        self._shop.room.storing += self._held_storing
+        self._storing = self._shop.env.tasks.start(self._keep_blocks(blocks), name="store a part of an upload")
+
+    def _cut(self, end: int) -> list[bytes]:
+        """Remove the first ``end`` bytes from the buffer and return them as chunk-sized blocks."""
+        size = self.chunk_size_bytes
+        with memoryview(self._buffer) as view:
+            blocks = [bytes(view[offset : min(offset + size, end)]) for offset in range(0, end, size)]
+        del self._buffer[:end]
+        return blocks
+
+    async def _keep_blocks(self, blocks: list[bytes]) -> list[Chunk] | GoStoreError:
+        """Store ``blocks`` as a background task, and return the chunks or the error.
+
+        The error is returned, not raised, because it belongs to the caller of :meth:`append` or :meth:`commit` and is
+        not a failure of the node's task.
+        """
+        try:
+            return await self.keep(blocks)
+        except GoStoreError as error:
+            return error
+        finally:
+            blocks.clear()
+            self._leave(storing=True)
+
+    def _leave(self, *, storing: bool = False) -> None:
+        """Release this writer's budget slots: with ``storing`` only those of the stored batch, otherwise all."""
+        slots, self._held_storing = self._held_storing, 0
+        self._shop.room.storing -= slots
+        if not storing:
+            slots, self._held = slots + self._held, 0
+        if slots:
+            self._shop.room.give(slots)
+
+    async def _stored(self) -> None:
+        """Wait for the batch that is being stored in the background, and raise its error if it failed."""
+        if self._storing is not None:
+            chunks = await self._storing
+            if isinstance(chunks, GoStoreError):
+                raise chunks
+            self._chunks += chunks
+            self._storing = None
+
+    def abort(self) -> None:
+        """Cancel the write. The chunks that it has already stored are garbage-collected."""
+        storing, self._storing = self._storing, None
+        self._buffer.clear()
+        self._leave()
+        if storing is None and self._intent is None:
+            return
+        with contextlib.suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
+            self._shop.env.tasks.start(self._give_up(storing), name="give up an intent")
+
+    async def _give_up(self, storing: asyncio.Task[list[Chunk] | GoStoreError] | None) -> None:
+        if storing is not None:
+            storing.cancel()
+            await asyncio.wait([storing])
+        intent, self._intent = self._intent, None
+        if intent is not None:
+            await self._shop.intents.give_up(intent)
+        self._shop.collector.want()
+
+
+@dataclass(slots=True, eq=False)
+class _Session:
+    writer: Writer
+    used_s: float
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+class UploadSessions:
+    """The open upload sessions of one node, for files that are written with several calls.
+
+    A session consists of ``begin``, ``append`` calls with increasing offsets, and ``commit`` or ``abort``. It is
+    aborted if it stays idle for longer than the lease (``fs.intent_lease_s``).
+    """
+
+    def __init__(self, shop: WriterContext) -> None:
+        self._shop = shop
+        self._sessions: dict[str, _Session] = {}
+
+    def __len__(self) -> int:
+        return len(self._sessions)
+
+    def begin(self, writer: Writer) -> str:
+        """Open a session for ``writer`` and return its ID. Raises ``Unavailable`` at :data:`SESSIONS_MAX` sessions."""
+        if len(self._sessions) >= SESSIONS_MAX:
+            raise Unavailable(
+                f"{self._shop.env.name} has {SESSIONS_MAX} uploads in progress; try again later or on another node"
+            )
+        session = self._shop.transactions.new_id()
+        self._sessions[session] = _Session(writer, asyncio.get_running_loop().time())
+        return session
+
+    async def append(self, session: str, offset: int, data: bytes | memoryview) -> int:
+        """Append ``data`` to an upload and return its new size.
+
+        Raises ``BadRequest`` unless ``offset`` equals the upload's current size.
+        """
+        upload = self._get(session)
+        async with upload.lock:
+            self._get(session)  # it may have ended while this call waited
+            if offset != upload.writer.size:
+                raise BadRequest(f"offset = {offset}: this upload has {upload.writer.size} bytes; continue from there")
+            try:
+                await upload.writer.append(data)
+            except BaseException:
+                self._sessions.pop(session, None)
+                raise
+            return upload.writer.size
+
+    async def commit(self, session: str) -> Header:
+        upload = self._get(session)
+        async with upload.lock:
+            self._get(session)
+            del self._sessions[session]
+            return await upload.writer.commit()
+
+    async def abort(self, session: str) -> None:
+        upload = self._get(session)
+        upload.writer.wanted = False
+        async with upload.lock:
+            if self._sessions.pop(session, None) is not None:
+                upload.writer.abort()
+
+    def _get(self, session: str) -> _Session:
+        upload = self._sessions.get(session)
+        if upload is None:
+            raise NotFound(
+                f"there is no upload {session!r:.50} on {self._shop.env.name}: it has ended, or was idle for longer "
+                f"than {self._shop.config.intent_lease_s:g} s; start again"
+            )
+        upload.used_s = asyncio.get_running_loop().time()
+        return upload
+
+    async def run(self) -> None:
+        """Periodically abort the sessions whose lease has expired, until cancelled."""
+        loop, lease_s = asyncio.get_running_loop(), self._shop.config.intent_lease_s
+        while True:
+            await asyncio.sleep(lease_s / 4)
+            for session, upload in list(self._sessions.items()):
+                if loop.time() - upload.used_s > lease_s and not upload.lock.locked():
+                    del self._sessions[session]
+                    upload.writer.abort()
