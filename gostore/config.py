@@ -20,9 +20,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Self, TypeGuard, TypeVar
 
-from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import ConfigError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
+from gostore.core.user_arguments import from_numpy_scalar
 
 T = TypeVar("T")
 

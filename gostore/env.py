@@ -23,10 +23,10 @@ from threading import Thread
 from typing import Any, Final
 from zlib import crc32
 
+from gostore.core.env_interfaces import Clock, Disk, File, Rng
 from gostore.core.errors import ConfigError
 from gostore.core.events import Events
-from gostore.core.ports import Clock, Disk, File, Rng
-from gostore.core.stamps import NodeHybridClock
+from gostore.core.hlc import NodeHybridClock
 from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, connections_max
 from gostore.system.interfaces import own_address
 from gostore.system.memory import free_bytes

@@ -21,7 +21,7 @@ from gostore.consensus import PROFILES, AdaptiveTunables, RaftTunables
 from gostore.consensus.groups import Groups
 from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.recovery import fence

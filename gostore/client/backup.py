@@ -30,6 +30,7 @@ from typing import Any, BinaryIO, Final
 from gostore.client.backup_file import Reader, Writer
 from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
 from gostore.client.remote_keyvalue import RemoteKeyValue
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import (
     AlreadyExists,
     BadRequest,
@@ -45,7 +46,6 @@ from gostore.core.errors import (
 )
 from gostore.core.keyvalue import Write
 from gostore.core.limits import WIDEST
-from gostore.core.ports import Rng
 from gostore.core.values import unpack
 from gostore.env import sync_directory
 

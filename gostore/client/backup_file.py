@@ -1,4 +1,4 @@
-"""The file format of a backup: a sequence of checksummed records (:mod:`gostore.core.sealed`).
+"""The file format of a backup: a sequence of checksummed records (:mod:`gostore.core.record_file`).
 
 The header is followed by any number of records ``["rows", container, [[key, packed value], ...]]``, where ``container``
 is an index into the header's list of containers. The last record is ``["end", records, objects, digest]``: the number
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, BinaryIO, Final
 
-from gostore.core.sealed import RecordFileReader, RecordFileWriter
+from gostore.core.record_file import RecordFileReader, RecordFileWriter
 
 MAGIC: Final = b"GSBACKUP"
 FORMAT_VERSION: Final = 1

@@ -22,10 +22,10 @@ from gostore.client.write_window import THROTTLED, WriteWindow
 from gostore.comm import Endpoint, Reply
 from gostore.config import CommConfig
 from gostore.core.address import Address
+from gostore.core.env_interfaces import Disk
 from gostore.core.errors import BadRequest, Forgotten, GoStoreError, Timeout, Unavailable, UnknownService, Unreachable
 from gostore.core.keyvalue import RequestIds
 from gostore.core.limits import WIDEST, Limits
-from gostore.core.ports import Disk
 from gostore.env import Env, RealClock, has_aes, real_rng
 
 TIMEOUT_S: Final = 30.0

@@ -35,7 +35,7 @@ from gostore.core.errors import (
     UnknownFunction,
     Unreachable,
 )
-from gostore.core.twins import Runner, SyncTwins, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
 
 READS_AHEAD: Final = 8
 """The maximum number of concurrent range reads for one file."""

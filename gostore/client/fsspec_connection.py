@@ -16,7 +16,7 @@ from gostore.client.cluster_file import RECORD
 from gostore.client.cluster_location import Target, read_connection
 from gostore.client.io_thread import ClientThread, client_thread
 from gostore.client.store_client import StoreClient
-from gostore.core.twins import SyncTwins, sync_twin
+from gostore.core.sync_wrappers import SyncTwins, sync_twin
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection

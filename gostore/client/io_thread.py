@@ -1,9 +1,9 @@
 """The background thread whose event loop does all client I/O of this process.
 
 A thread is needed because a notebook's own loop is blocked while a cell computes, and a live view must keep updating.
-Handles (:mod:`gostore.core.twins`) run their coroutines here, whether they are awaited from the user's loop or called
-through their ``_sync`` wrappers. The thread is a daemon and starts on first use. A forked child process starts a new
-one.
+Handles (:mod:`gostore.core.sync_wrappers`) run their coroutines here, whether they are awaited from the user's loop or
+called through their ``_sync`` wrappers. The thread is a daemon and starts on first use. A forked child process starts a
+new one.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ otherwise go unnoticed until the wait ends.
 
 
 class ClientThread:
-    """A :class:`~gostore.core.twins.Runner` that runs coroutines on an event loop in a background thread."""
+    """A :class:`~gostore.core.sync_wrappers.Runner` that runs coroutines on an event loop in a background thread."""
 
     def __init__(self) -> None:
         self._pid = os.getpid()

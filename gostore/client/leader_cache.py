@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.errors import GoStoreError
-from gostore.core.tokens import shard_of
+from gostore.core.ring_tokens import shard_of
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection

@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import Any, Protocol
 
 from gostore.core.errors import BadRequest
-from gostore.core.twins import Runner, SyncTwins, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 
 class ProcessState(StrEnum):

@@ -16,7 +16,7 @@ from gostore.client.objects import DbHandle
 from gostore.client.status.unreachable import any_listens, explain_unreachable, may_be_running, not_running_message
 from gostore.comm import Reply
 from gostore.core.errors import Timeout, Unavailable, Unreachable
-from gostore.core.twins import Runner, SyncTwins, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 CONNECT_TIMEOUT_S = 10.0
 STATUS_TIMEOUT_S = 2.0

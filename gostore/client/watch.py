@@ -51,7 +51,7 @@ from typing import Any, Final, Self
 from gostore.client.connection import HOPS, TIMEOUT_S, Connection
 from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotFound, NotOwner, Unavailable, error_from_wire
 from gostore.core.keyvalue import Change
-from gostore.core.twins import Runner, SyncTwins, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.core.values import unpack
 
 WAIT_S: Final = 2.0

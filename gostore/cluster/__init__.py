@@ -38,7 +38,7 @@ from gostore.cluster.view import (
     shard_key,
 )
 from gostore.cluster.watchers import Watcher, Watchers
-from gostore.core.tokens import token_of
+from gostore.core.ring_tokens import token_of
 
 __all__ = [
     "DEFAULT_POLICY",

@@ -28,8 +28,8 @@ from typing import Any, Final, Protocol, cast
 
 from gostore.cluster.members import WEIGHT_MAX
 from gostore.core.errors import PolicyError
-from gostore.core.slots import PolicySource, Slot, declare_slot
-from gostore.core.tokens import hash_key, token_of
+from gostore.core.policy_slots import PolicySource, Slot, declare_slot
+from gostore.core.ring_tokens import hash_key, token_of
 from gostore.usercode.runtime.error_reports import describe_failure
 
 TOKENS: Final = 1 << 64

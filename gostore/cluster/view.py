@@ -25,7 +25,7 @@ from gostore.cluster.members import (
 )
 from gostore.cluster.ring import CheckedPlacement, HashRing, Placement
 from gostore.core.errors import NotFound, NotSupported, PolicyError, Unavailable
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.usercode.runtime.loader import load_policy
 
 K = TypeVar("K")

@@ -22,10 +22,10 @@ drops such requests if they arrive late. Evicting a reply earlier, for lack of m
 *Retries.* The caller waits for ``attempt_timeout_s``, retransmits, and doubles the wait, up to ``BACKOFF_MAX`` times
 the initial value. ``JITTER`` keeps callers from retrying in step; the random generator is an argument. The first wait
 is longer if replies usually take longer, judged by their mean and deviation (Jacobson, Karels: "Congestion Avoidance
-and Control", 1988), and on a busy machine (:mod:`gostore.core.pace`), so that a slow callee is not given extra work. A
-request is sent at most ``attempts`` times, after which the caller waits for the deadline. Hellos do not count, because
-nothing can have run yet and the deadline limits them. Nor does an attempt to which the callee responds that it is still
-working.
+and Control", 1988), and on a busy machine (:mod:`gostore.core.adaptive_timeouts`), so that a slow callee is not given
+extra work. A request is sent at most ``attempts`` times, after which the caller waits for the deadline. Hellos do not
+count, because nothing can have run yet and the deadline limits them. Nor does an attempt to which the callee responds
+that it is still working.
 
 *Patience.* A caller that could try another callee sets ``patience_s``, the time for which this one may be silent. After
 that, the call fails before its deadline: always if the request has not been sent, and otherwise only if it may safely
@@ -45,9 +45,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
+from gostore.core.adaptive_timeouts import Pace
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import Unavailable
-from gostore.core.pace import Pace
-from gostore.core.ports import Rng
 
 # After this many seconds without a message from a peer, a hello precedes the next request to it. A smaller value costs
 # more round trips on idle links; with a larger one, more calls fail as Forgotten after a restart.

@@ -12,6 +12,7 @@ from gostore.comm import wire
 from gostore.comm.calls import Session
 from gostore.comm.service import Call, Function, Redirect, Reply, current_call, functions_of
 from gostore.comm.wire import ERROR, RESPONSE, Frame, Origin
+from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import (
     GoStoreError,
     InternalError,
@@ -22,7 +23,6 @@ from gostore.core.errors import (
     UnknownService,
 )
 from gostore.core.events import EventId, current_cause
-from gostore.core.pace import Pace
 from gostore.env import Env
 
 if TYPE_CHECKING:

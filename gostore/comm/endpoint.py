@@ -54,6 +54,7 @@ from gostore.comm.wire import (
     ProtocolError,
 )
 from gostore.config import CommConfig
+from gostore.core.adaptive_timeouts import Pace
 from gostore.core.address import Address
 from gostore.core.errors import (
     BadRequest,
@@ -68,7 +69,6 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.events import EventId, current_cause
-from gostore.core.pace import Pace
 from gostore.env import Env
 from gostore.system.interfaces import ALL
 

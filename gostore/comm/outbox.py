@@ -18,9 +18,9 @@ from gostore.comm.packets import Codec
 from gostore.comm.peers import Peer
 from gostore.comm.transport import STREAM_QUEUE_SIZE_BYTES_MAX, Datagrams, Stream
 from gostore.comm.wire import CAST, KIND_NAMES, REQUEST, Frame, Identity
+from gostore.core.adaptive_timeouts import Pace
 from gostore.core.address import Address
 from gostore.core.events import EventId
-from gostore.core.pace import Pace
 from gostore.env import Env
 
 # The connect timeout: this many seconds, or DELAYS times the scheduling delay of a busy machine if that is longer.

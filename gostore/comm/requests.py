@@ -16,9 +16,9 @@ from gostore.comm.outbox import Outbox
 from gostore.comm.peers import Peer
 from gostore.comm.service import Reply
 from gostore.comm.wire import HELLO, POKE, REQUEST, RESPONSE, Frame, Origin, ProtocolError
+from gostore.core.adaptive_timeouts import ADVICE, Pace
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Timeout, error_from_wire
 from gostore.core.events import current_cause
-from gostore.core.pace import ADVICE, Pace
 from gostore.env import Env
 
 

@@ -50,9 +50,9 @@ from gostore.consensus.raft import Raft
 from gostore.consensus.ready import LEADER, Ready
 from gostore.consensus.replicas import Replicas
 from gostore.consensus.tunables import RaftTunables
+from gostore.core.adaptive_timeouts import DISK
 from gostore.core.errors import Corrupt, GoStoreError, Timeout, Unavailable
 from gostore.core.events import EventId, current_cause
-from gostore.core.pace import DISK
 from gostore.env import Env
 from gostore.storage.advice import START_EMPTY
 from gostore.storage.wal import Wal

@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Final, NamedTuple
 
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.tunables import APPEND_ENTRIES_MAX, CHUNK_SIZE_BYTES_MAX
-from gostore.core.record import record
+from gostore.core.fast_dataclass import record
 
 COMMAND: Final = 0
 """Log entry kind: a command for the state machine."""

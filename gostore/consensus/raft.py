@@ -69,8 +69,8 @@ from gostore.consensus.ready import (
     Storage,
 )
 from gostore.consensus.tunables import RaftTunables
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import Corrupt, NotOwner, Unavailable
-from gostore.core.ports import Rng
 
 
 class Raft:

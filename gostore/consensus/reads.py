@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Iterable
 
 from gostore.consensus.ready import ReadState
-from gostore.core.ports import Rng
+from gostore.core.env_interfaces import Rng
 
 
 class ReadIndexQueue:

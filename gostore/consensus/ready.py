@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.messages import CONFIGURATION, ORIGIN, Chunk, LogEntry, Message, Point
-from gostore.core.record import record
+from gostore.core.fast_dataclass import record
 
 FOLLOWER: Final = "follower"
 PRECANDIDATE: Final = "pre-candidate"

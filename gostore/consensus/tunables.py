@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, fields, replace
 from typing import Final, Self
 
-from gostore.core.pace import Pace
+from gostore.core.adaptive_timeouts import Pace
 
 KIB: Final = 1024
 MIB: Final = 1024 * 1024
@@ -121,7 +121,8 @@ class RaftTunables:
 
 
 ELECTION_DELAYS: Final = 5.0
-"""The election timeout is at least this multiple of the current scheduling delay (:mod:`gostore.core.pace`).
+"""The election timeout is at least this multiple of the current scheduling delay
+(:mod:`gostore.core.adaptive_timeouts`).
 
 A heartbeat can be late by one delay at the leader and one at the follower, and delays can double before they are
 measured. A larger value means fewer elections on a busy machine; a smaller one replaces a crashed leader sooner there.

@@ -17,7 +17,7 @@ from contextvars import ContextVar
 from dataclasses import field
 from typing import Any, Final
 
-from gostore.core.record import record
+from gostore.core.fast_dataclass import record
 
 EventId = tuple[str, int]
 """Identifies an event: (node, sequence number), or for a ``send`` event (node, negated message number)."""

@@ -6,9 +6,9 @@ from dataclasses import asdict, dataclass
 from functools import lru_cache
 from typing import Any, Final
 
-from gostore.core.arguments import from_numpy_scalar
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest
-from gostore.core.ports import Rng
+from gostore.core.user_arguments import from_numpy_scalar
 
 # A reordered frame, or the copy of a duplicated one, arrives up to this many seconds later, so others can pass it.
 OVERTAKE_S_MAX: Final = 0.02

@@ -30,10 +30,10 @@ from typing import Any, Final
 
 from gostore.check import Access, History, Outcome, Transaction
 from gostore.client.objects import TransactionHandle
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import Conflict, GoStoreError, NotEmpty, NotFound
 from gostore.core.keyvalue import prefix_end
-from gostore.core.ports import Rng
-from gostore.core.tokens import token_of
+from gostore.core.ring_tokens import token_of
 from gostore.testbed import Testbed
 
 REGISTERS: Final = 6

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from gostore.check.api import check as judged_history
 from gostore.check.custom_model import CustomModel, is_custom_model
-from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import ConfigError, PolicyError
+from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import (
     Token,
     budget_of,

@@ -19,8 +19,8 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, Final
 
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, GoStoreError, Timeout
-from gostore.core.ports import Rng
 from gostore.faults.nemesis import STOPPING, Arguments, Injection, Nemesis, Step
 
 NETWORK: Final = ("partition", "one_way", "isolate", "delay", "loss", "duplicate", "reorder")

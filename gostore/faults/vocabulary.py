@@ -22,7 +22,7 @@ from typing import Any, Final, Protocol
 
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds, combine_faults
-from gostore.core.twins import Runner, SyncTwins, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 FAULTS_MAX: Final = 1_000
 """The most network faults that can be active at the same time."""

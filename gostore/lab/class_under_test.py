@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import Outcome
 from gostore.core.errors import GoStoreError, PolicyError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Draws, Wrong
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess

@@ -26,7 +26,7 @@ from gostore.core.address import Address
 from gostore.core.errors import Timeout, Unavailable
 from gostore.core.events import Event, Events, current_cause
 from gostore.core.link_fault import NO_FAULT, LinkFault
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of

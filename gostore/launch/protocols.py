@@ -21,7 +21,7 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.events import Event
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.launch.place import ClusterDirectory
 from gostore.launch.processes import ProcessClusterBase
 from gostore.protocol import auxiliary_programs, prepare, programs

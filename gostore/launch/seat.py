@@ -18,7 +18,7 @@ from gostore.client.status.wait_conditions import Missing, Statuses, silent, suc
 from gostore.cluster.anchored import is_anchor
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable
-from gostore.core.twins import sync_twin
+from gostore.core.sync_wrappers import sync_twin
 from gostore.launch.classroom import CLUSTER, SETTINGS
 from gostore.launch.invitation import LOOPBACK, JoinCode, redeem_short_code
 from gostore.launch.place import FILES, ClusterDirectory

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final, Self, Unpack
 
 from gostore.core.errors import ConfigError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.programs.kept import SupervisorClient
 from gostore.programs.lines import SERVICES
 from gostore.programs.node import ProgramCore

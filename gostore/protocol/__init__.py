@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.core.errors import ConfigError
 
 if TYPE_CHECKING:
-    from gostore.core.slots import PolicySource
+    from gostore.core.policy_slots import PolicySource
     from gostore.protocol.program import Runnable
 
 CHANNELS: Final = ("lossy", "fifo")
@@ -25,7 +25,7 @@ def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
 
     A protocol that is already prepared is returned unchanged. Raises :class:`PolicyError`, which shows the faulty line.
     """
-    from gostore.core.slots import PolicySource
+    from gostore.core.policy_slots import PolicySource
     from gostore.protocol.program import Program
     from gostore.usercode.capture.from_object import policy_source
     from gostore.usercode.runtime.resource_limits import ResourceLimits

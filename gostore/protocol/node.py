@@ -23,7 +23,7 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, Final, NamedTuple
 
-from gostore.core.ports import Rng
+from gostore.core.env_interfaces import Rng
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
 from gostore.usercode.runtime.step_limit import StepBudget

@@ -10,9 +10,9 @@ import inspect
 from collections.abc import Callable
 from typing import Any, Protocol, TypedDict, Unpack
 
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
-from gostore.core.ports import Rng
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.protocol.callbacks import CALLBACKS, misspelled
 from gostore.protocol.node import Core
 from gostore.usercode.runtime.environment import ProtocolEnvironment

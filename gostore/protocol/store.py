@@ -10,8 +10,8 @@ import struct
 from typing import Final
 from zlib import crc32
 
+from gostore.core.env_interfaces import Disk, File
 from gostore.core.errors import Corrupt, NotSupported
-from gostore.core.ports import Disk, File
 
 FILE: Final = "saved"
 LIFE: Final = "life"

@@ -26,8 +26,8 @@ from collections.abc import Callable, Hashable, Iterable
 from typing import TYPE_CHECKING, Any, Final
 from zlib import crc32
 
-from gostore.core.ports import Rng
-from gostore.core.slots import PolicySource
+from gostore.core.env_interfaces import Rng
+from gostore.core.policy_slots import PolicySource
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
 from gostore.protocol.program import Runnable

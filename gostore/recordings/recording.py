@@ -1,7 +1,7 @@
 """The recording of a run, and its file format: the input logs of all nodes, plus the testbed's data about the run.
 
-File format, version 1: checksummed records (:mod:`gostore.core.sealed`). The header holds the metadata; values in it
-are serialized like protocol messages (:mod:`gostore.protocol.values`). It is followed by one compressed
+File format, version 1: checksummed records (:mod:`gostore.core.record_file`). The header holds the metadata; values in
+it are serialized like protocol messages (:mod:`gostore.protocol.values`). It is followed by one compressed
 ``["notes", node, life, number, data]`` record for each log file, in order, and by ``["end", records, digest]``. Nothing
 in a file is ever executed as code.
 """
@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Self
 
 from gostore.core.errors import BadRequest, ConfigError, Corrupt
-from gostore.core.sealed import RecordFileReader, RecordFileWriter
+from gostore.core.record_file import RecordFileReader, RecordFileWriter
 from gostore.protocol.texts import text_of
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.noted import COPY, DID, timer_of

@@ -19,8 +19,8 @@ import re
 from dataclasses import asdict, dataclass
 from typing import Final
 
+from gostore.core.env_interfaces import Disk, Rng
 from gostore.core.errors import ConfigError, Corrupt, NotSupported, Unavailable
-from gostore.core.ports import Disk, Rng
 from gostore.env import Env
 
 FILE: Final = "recovered"

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, overload
 from gostore.lazy import lazy
 
 if TYPE_CHECKING:
-    from gostore.core.slots import PolicySource
+    from gostore.core.policy_slots import PolicySource
     from gostore.protocol.program import Runnable
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
@@ -85,7 +85,7 @@ def simulate(
 
     refuse_cluster()
     from gostore.config import refuse_misspelled
-    from gostore.core.arguments import from_numpy_scalar
+    from gostore.core.user_arguments import from_numpy_scalar
     from gostore.sim.base import SimOptions
 
     refuse_misspelled(simulate, settings)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gostore.core.stamps import DRIFT_MS_MAX, LOGICAL_BITS, NodeHybridClock
+from gostore.core.hlc import DRIFT_MS_MAX, LOGICAL_BITS, NodeHybridClock
 from gostore.sim.scheduler import EPOCH_S, Scheduler
 
 _AHEAD = DRIFT_MS_MAX + 1 << LOGICAL_BITS

@@ -34,7 +34,7 @@ import itertools
 from collections.abc import Callable, Sequence
 from typing import Final, Generic, TypeVar
 
-from gostore.core.ports import Rng
+from gostore.core.env_interfaces import Rng
 
 # The sector size: the unit that a disk writes atomically.
 SECTOR_SIZE_BYTES: Final = 512

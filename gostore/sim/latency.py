@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any, Final
 
-from gostore.core.arguments import accepted_arguments, from_numpy_scalar
 from gostore.core.errors import BadRequest, ConfigError
+from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
 
 Draw = Callable[[Random, str, str, Callable[[], Any]], float]
 """A function ``draw(rng, sender, receiver, message)`` that samples the latency of one message, in seconds.

@@ -19,7 +19,7 @@ from typing import Any, Final, cast
 from gostore.check.api import invariant_violation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
-from gostore.core.twins import sync_twin
+from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.schedule import Schedule, perform, read_schedule
 from gostore.lazy_views import load_view
 from gostore.protocol import auxiliary_programs, names_of, open_programs

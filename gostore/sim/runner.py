@@ -42,7 +42,8 @@ This is enough for the result to pass through a few nested awaits.
 
 
 class SimRunner:
-    """A :class:`~gostore.core.twins.Runner` that runs coroutines inside a simulation, which it references weakly.
+    """A :class:`~gostore.core.sync_wrappers.Runner` that runs coroutines inside a simulation, which it references
+    weakly.
 
     Each run raises :class:`LimitError` after ``virtual_s_max`` seconds of virtual time or ``callbacks_max`` callbacks.
     The seed and the virtual time are added to errors that the caller can correct.

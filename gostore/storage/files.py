@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from gostore.core.ports import Disk, File
+from gostore.core.env_interfaces import Disk, File
 from gostore.storage import segments
 from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord, SegmentHeader
 

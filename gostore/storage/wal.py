@@ -39,8 +39,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple, Self
 
 from gostore.config import KIB, MIB, StorageConfig
+from gostore.core.env_interfaces import File
 from gostore.core.errors import Corrupt, NotFound, TooLarge, Unavailable
-from gostore.core.ports import File
 from gostore.env import Env, resolve
 from gostore.storage import segments
 from gostore.storage.advice import advise_after_disk_error

@@ -18,7 +18,7 @@ from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.events import Event
-from gostore.core.twins import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.faults import Link, LinkFault
 from gostore.testbed.base import STATUS_TIMEOUT_S
 from gostore.testbed.store import Testbed

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from gostore.client.cluster_location import Target, parse_seeds, read_connection
 from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
-from gostore.core.twins import sync_twin
+from gostore.core.sync_wrappers import sync_twin
 
 if TYPE_CHECKING:
     from gostore.client.nodes import Nodes

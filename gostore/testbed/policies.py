@@ -6,7 +6,7 @@ import importlib
 from collections.abc import Mapping
 from typing import Any
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.loader import load_policy
 

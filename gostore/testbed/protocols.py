@@ -16,7 +16,7 @@ from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.core.errors import BadRequest, NotSupported, RequestFailed, Timeout
 from gostore.core.events import Event
-from gostore.core.twins import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.nodes import ProcessState
 from gostore.core.events import Event
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.protocol.values import pack, short
 from gostore.recordings.notes import InputLogFile
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, Recording

@@ -20,7 +20,7 @@ from gostore.client.status.snapshot import NodeFacts, snapshot
 from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable, Unreachable
 from gostore.core.events import Event
-from gostore.core.twins import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, Cluster
 from gostore.testbed.trial import CONTENT, WriteOutcome, describe_failed_write
 from gostore.usercode.capture.from_object import policy_source

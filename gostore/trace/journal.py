@@ -20,7 +20,7 @@ from typing import Any, Final, NoReturn
 
 from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event
-from gostore.core.twins import Runner, SyncTwins, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.lazy_views import load_view
 from gostore.trace import files, tables
 from gostore.trace.causality import Causality

@@ -7,8 +7,8 @@ run that class in other processes. A simulated node also runs its own copy, beca
 user's program. **The copy equals the class that the program has in memory at this moment**, including changes made
 after the class was defined.
 
-*Capture.* The result is always a :class:`~gostore.core.slots.PolicySource`: source code that defines the class and its
-dependencies, with a map from its lines to the user's cells. There are two ways to obtain it.
+*Capture.* The result is always a :class:`~gostore.core.policy_slots.PolicySource`: source code that defines the class
+and its dependencies, with a map from its lines to the user's cells. There are two ways to obtain it.
 
 :mod:`gostore.usercode.capture.from_object` starts from a class object in a running program, and treats that object as
 authoritative. :mod:`gostore.usercode.capture.source_lookup` searches for its source in its file and in the notebook's

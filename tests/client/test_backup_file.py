@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 import gostore as gs
 from gostore.client import backup
 from gostore.client.backup_file import Reader, Writer
-from gostore.core import sealed
+from gostore.core import record_file
 from gostore.core.errors import BadRequest, ConfigError, Corrupt, GoStoreError, NotSupported
 
 
@@ -125,9 +125,9 @@ def test_a_file_that_is_cut_off_or_damaged_anywhere_is_no_backup(data: st.DataOb
 
 def test_a_record_that_is_missing_or_doubled_is_noticed() -> None:
     whole = small_file()
-    places, place = [], sealed.HEAD.size
+    places, place = [], record_file.HEAD.size
     while place < len(whole):
-        size = struct.unpack_from("<I", whole, place)[0] + sealed.FRONT.size
+        size = struct.unpack_from("<I", whole, place)[0] + record_file.FRONT.size
         places.append((place, place + size))
         place += size
     begin, end = places[2]

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from gostore.client.objects import TransactionHandle
-from gostore.core.blocks import Block, var
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, NotFound, WrongType
+from gostore.core.transaction_blocks import Block, var
 from gostore.testbed import Testbed
 
 pytestmark = pytest.mark.processes

@@ -25,7 +25,7 @@ from gostore.cluster.ring import (
     token_of,
 )
 from gostore.core.errors import PolicyError
-from gostore.core.slots import SLOTS, PolicySource
+from gostore.core.policy_slots import SLOTS, PolicySource
 from gostore.usercode.runtime.loader import load_policy
 
 names = st.lists(st.text("abcdef-0123456789", min_size=1, max_size=8), unique=True, max_size=12)

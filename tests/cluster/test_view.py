@@ -24,7 +24,7 @@ from gostore.cluster.ring import CheckedPlacement
 from gostore.cluster.view import RINGS_KEPT_MAX, VIEWS_KEPT_MAX
 from gostore.core.address import Address
 from gostore.core.errors import NotFound, PolicyError, Unavailable
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from tests.support.policies import REVERSED
 
 SPECS = {"global": RingSpec(3, 16), "masters": RingSpec(3, 16)}

@@ -14,7 +14,7 @@ from typing import Any
 import gostore as gs
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError, Timeout
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.monitors import Delivered
 
 WORLDS_MAX = 100_000

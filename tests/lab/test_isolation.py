@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from gostore.core.errors import GoStoreError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab import Lab, grade, load_lab
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.proof import mistakes_of

@@ -14,7 +14,7 @@ from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import ConfigError, GoStoreError, NotFound
 from gostore.core.link_fault import LinkFault
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env, RealClock, real_rng
 
 

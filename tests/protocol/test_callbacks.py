@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gostore.core.errors import PolicyError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.protocol import prepare
 
 START = "class Node:\n    def on_start(self):\n        {use}\n"

@@ -14,7 +14,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import PolicyError, Unavailable
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.submissions import extract_class_source
 from gostore.protocol import driver

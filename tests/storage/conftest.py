@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from gostore.config import KIB, StorageConfig
-from gostore.core.ports import File
+from gostore.core.env_interfaces import File
 from gostore.env import Env
 from gostore.sim.disk import SimDisk
 from gostore.storage import Wal

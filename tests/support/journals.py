@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import strategies as st
 
 from gostore.core.events import Event
-from gostore.core.stamps import HybridClock
+from gostore.core.hlc import HybridClock
 
 NODES = ("n1", "n2", "n 3")
 

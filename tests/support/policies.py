@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 
 REVERSED = PolicySource(
     "Reversed",

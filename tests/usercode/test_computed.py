@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.submissions import extract_class_source
 

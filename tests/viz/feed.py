@@ -7,7 +7,7 @@ import random
 from typing import Any
 
 from gostore.core.events import Event
-from gostore.core.stamps import LOGICAL_BITS
+from gostore.core.hlc import LOGICAL_BITS
 
 STARTED_MS = 1_790_000_000_000
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from gostore.client.status.latest_view import newest_reporter
-from gostore.core.pace import ADVICE
+from gostore.core.adaptive_timeouts import ADVICE
 
 SCHEMA_VERSION = 2
 

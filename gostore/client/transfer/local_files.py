@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, BinaryIO, Final, NamedTuple
 
 from gostore.client.cluster_file import RECORD
-from gostore.core import modified, names
+from gostore.core import file_names, mtime
 from gostore.core.errors import BadRequest
 
 LINK_TYPE: Final = "inode/symlink"
@@ -55,7 +55,7 @@ def apply(path: Local, header: dict[str, Any], *, link: bool = False) -> None:
     with suppress(OSError, NotImplementedError, OverflowError):
         if "mode" in header and not link:
             os.chmod(path, header["mode"])
-        if (modified_ns := modified.unpack(header)) is not None:
+        if (modified_ns := mtime.unpack(header)) is not None:
             os.utime(path, ns=(modified_ns, modified_ns), follow_symlinks=not link)
 
 
@@ -342,7 +342,7 @@ def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
             continue
         subdirectories = []
         for item in items:
-            path = f"{base}{names.from_local(item.name)}"
+            path = f"{base}{file_names.from_local(item.name)}"
             try:
                 status = item.stat(follow_symlinks=False)
             except OSError as error:

@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, Final
 from gostore.client.connection import BACKOFF_S, PATIENCE_S, TIMEOUT_S, Connection
 from gostore.client.transfer.batch_write import SmallFile
 from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES, read_piece
-from gostore.core import modified, names
+from gostore.core import file_names, mtime
 from gostore.core.errors import (
     Forgotten,
     GoStoreError,
@@ -37,14 +37,14 @@ Header = dict[str, Any]
 
 
 def stored_path(path: str) -> str:
-    """Return a path in the escaped form in which the cluster stores it. See :mod:`gostore.core.names`."""
-    return names.from_text(path) if isinstance(path, str) else path
+    """Return a path in the escaped form in which the cluster stores it. See :mod:`gostore.core.file_names`."""
+    return file_names.from_text(path) if isinstance(path, str) else path
 
 
 def write_options(**given: Any) -> dict[str, Any]:
     """Return the write options in the form that the remote functions take, omitting those that are None or empty."""
-    if modified.NEAR in given:
-        given |= modified.pack(given.pop(modified.NEAR))
+    if mtime.NEAR in given:
+        given |= mtime.pack(given.pop(mtime.NEAR))
     return {name: value for name, value in given.items() if value is not None and value != ""}
 
 

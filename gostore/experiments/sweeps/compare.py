@@ -9,9 +9,9 @@ from decimal import Decimal
 from statistics import fmean, median, stdev
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.arguments import accepted_arguments, from_numpy_scalar
+from gostore.core.confidence_intervals import median_range, proportion_interval, runs_needed, t_quantile
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import median_range, proportion_interval, runs_needed, t_quantile
+from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
 from gostore.experiments.sweeps.columns import name_of
 from gostore.experiments.sweeps.runs import (
     SAMPLES,

@@ -10,9 +10,9 @@ import textwrap
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.arguments import accepted_arguments
+from gostore.core.confidence_intervals import percentile_name
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import percentile_name
+from gostore.core.user_arguments import accepted_arguments
 from gostore.experiments.sweeps.columns import is_number, label_of, name_of, setting_of
 from gostore.experiments.sweeps.drawing import DRAW, Curve, check_percentiles
 from gostore.experiments.sweeps.runs import (

@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING, Any, Final
 import msgpack
 
 from gostore.core import replay_token
-from gostore.core.arguments import from_numpy_scalar
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.replay_token import TokenKind
+from gostore.core.user_arguments import from_numpy_scalar
 from gostore.experiments.resumable import Row
 from gostore.experiments.revision import commit
 from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner, seed_everything

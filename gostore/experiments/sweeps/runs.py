@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.confidence_intervals import infer_trials
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import infer_trials
 from gostore.experiments.sweeps.columns import is_proportion
 
 if TYPE_CHECKING:

@@ -25,8 +25,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest
-from gostore.core.intervals import proportion_interval
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.failure_trace import FailureTrace, resolve_token_step
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch

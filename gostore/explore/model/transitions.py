@@ -18,7 +18,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.user_objects import (

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.protocol.program import Runnable
 from gostore.recordings.recording import Recording
 from gostore.system import python

@@ -11,8 +11,8 @@ import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.core.intervals import proportion_interval
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
 from gostore.explore.diagnosis.turning_point import NETWORKS_OF, TurningPoint
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step

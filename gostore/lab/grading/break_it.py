@@ -22,7 +22,7 @@ from typing import Any, Final
 
 from gostore.check.api import MultilineText
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.faults import WORDS
 from gostore.faults.schedule import POLL_S, PlannedStep, Schedule, perform, read_schedule
 from gostore.lab.checks import Check, Wrong

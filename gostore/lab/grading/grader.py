@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import Operation, error_text
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Draws, Wrong, place_in
 from gostore.lab.class_under_test import UNANSWERED, ProtocolSubject, Subject, subject_of
 from gostore.lab.grading.break_it import SEED, ScheduleSubject

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple, NoReturn, Self
 
 from gostore.core.errors import NotSupported
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.results import quiet

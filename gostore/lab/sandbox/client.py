@@ -26,7 +26,7 @@ from typing import Any, Final, Unpack
 import msgpack
 
 from gostore.core.errors import GoStoreError, PolicyError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.remote_search import RemoteCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgpack
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.client import SandboxProcess
 from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.sandbox.worker import Runner

@@ -11,7 +11,7 @@ import json
 import time
 from typing import Any, Final
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
 from gostore.protocol.values import pack, unpack

@@ -24,7 +24,7 @@ from typing import Any, Final, get_args
 
 import msgpack
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of

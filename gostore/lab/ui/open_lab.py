@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.grading.grader import failure, grade, run_check

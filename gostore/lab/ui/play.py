@@ -23,7 +23,7 @@ from gostore.viz.spacetime.step_player import Steps
 from gostore.viz.spacetime.violation import events_of
 
 if TYPE_CHECKING:
-    from gostore.core.slots import PolicySource
+    from gostore.core.policy_slots import PolicySource
 
 Search = tuple[int, dict[str, Any]]
 """The arguments of a model-checking run: the number of nodes, and the options."""

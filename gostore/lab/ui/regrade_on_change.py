@@ -11,7 +11,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from gostore.core.errors import GoStoreError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.ui.grade_table import NotebookGrade, Table
 from gostore.usercode.capture.from_object import policy_source
 from gostore.viz import static_image

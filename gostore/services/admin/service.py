@@ -14,8 +14,8 @@ from gostore.comm import Call, Endpoint, remote, service
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, NotFound
 from gostore.core.limits import TRANSACTION_SIZE_BYTES_MAX, Limits
-from gostore.core.slots import PolicySource
-from gostore.core.tokens import token_of
+from gostore.core.policy_slots import PolicySource
+from gostore.core.ring_tokens import token_of
 from gostore.env import Env
 from gostore.services.admin.control import ControlService
 

@@ -25,7 +25,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Generic, Protocol, TypeVar
 
-from gostore.core.ports import Rng
+from gostore.core.env_interfaces import Rng
 
 Version = tuple[int, int]
 """The (epoch, digest) of a view. A view that was only read from disk has the digest 0."""

@@ -42,7 +42,7 @@ from gostore.cluster.members import GLOBAL_RING, MASTERS_RING, WAITING, Member, 
 from gostore.cluster.view import Founders, RingSpec, View, founders_from_wire, founders_to_wire
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Fenced, GoStoreError, NotFound, NotSupported
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 
 EVENT_FIELDS: Final = 8
 """The number of fields in a serialized membership event. A later format is recognised by having more."""

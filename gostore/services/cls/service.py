@@ -31,7 +31,7 @@ from gostore.config import NodeConfig
 from gostore.consensus.groups import Groups
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, NotOwner, PolicyError, Timeout, Unavailable
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.services.cls import gossip, masters, retirement, swim
 from gostore.services.cls.admission import JoinProcedure, JoinTimeouts, all_offline, plan_replacement

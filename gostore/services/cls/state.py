@@ -15,7 +15,7 @@ from gostore.cluster import NodeState, RingCache, RingSpec, View, replica_of
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus.groups import Groups
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.services.cls import masters, swim
 from gostore.services.cls.history import read_disk_id

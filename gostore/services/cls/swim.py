@@ -51,8 +51,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, Final
 
-from gostore.core.pace import Pace
-from gostore.core.ports import Rng
+from gostore.core.adaptive_timeouts import Pace
+from gostore.core.env_interfaces import Rng
 
 ALIVE: Final = "alive"
 SUSPECT: Final = "suspect"
@@ -146,7 +146,7 @@ class SwimTunables:
 
 
 DIRECT_DELAYS: Final = 2.0
-"""The minimum timeout of a direct probe, as a multiple of the measured delay (:mod:`gostore.core.pace`).
+"""The minimum timeout of a direct probe, as a multiple of the measured delay (:mod:`gostore.core.adaptive_timeouts`).
 
 A period lasts at least twice as long. A larger value gives fewer false suspicions on a busy machine; a smaller one
 detects failures sooner.

@@ -30,7 +30,7 @@ from gostore.core.keyvalue import (
     prefix_end,
 )
 from gostore.core.limits import TRANSACTION_SIZE_BYTES_MAX
-from gostore.core.tokens import shard_of
+from gostore.core.ring_tokens import shard_of
 from gostore.core.values import check_path, check_text, pack
 from gostore.env import Env
 from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container

@@ -20,7 +20,7 @@ from gostore.comm import Reply
 from gostore.consensus import group
 from gostore.consensus.groups import Compaction, Groups
 from gostore.core.errors import PolicyError
-from gostore.core.slots import Slot, declare_slot
+from gostore.core.policy_slots import Slot, declare_slot
 from gostore.env import Env
 from gostore.storage.wal import Wal
 

@@ -12,11 +12,11 @@ from gostore.comm import Call, Endpoint, Reply, remote, service, wire
 from gostore.comm.wire import ProtocolError
 from gostore.config import NodeConfig
 from gostore.consensus.groups import Compaction, Groups
-from gostore.core.blocks import run_block
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, PolicyError, Unavailable
 from gostore.core.keyvalue import CommitResult, RequestId, Value, VersionedValue, Write, path_from_wire, read_from_wire
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.core.transaction import Transaction, transact
+from gostore.core.transaction_blocks import run_block
 from gostore.core.values import unpack
 from gostore.env import Env
 from gostore.services.db.backup import Pins, take_cut
@@ -428,7 +428,7 @@ class DbService:
 
     @remote
     async def run(self, call: Call, block: list[Any]) -> list[Any]:
-        """Execute a transaction block (:mod:`gostore.core.blocks`) and return its results."""
+        """Execute a transaction block (:mod:`gostore.core.transaction_blocks`) and return its results."""
         return await self.run_block(block)
 
     @remote

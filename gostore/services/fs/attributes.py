@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from gostore.core import modified
+from gostore.core import mtime
 from gostore.core.errors import BadRequest, Corrupt, PreconditionFailed
 from gostore.services.fs.mime import ASCII
 
@@ -42,7 +42,7 @@ class Attributes:
         """Serialize the attributes for storage in db, omitting those that are not set."""
         named = {
             "mode": self.mode,
-            **modified.pack(self.modified_ns),
+            **mtime.pack(self.modified_ns),
             "charset": self.charset or None,
             "encoding": self.encoding or None,
             "meta": dict(self.meta) or None,
@@ -78,14 +78,14 @@ class Attributes:
             if value is not None and not fits(value):
                 raise BadRequest(f"{name} = {value!r:.100}: expected {allowed}")
         values = {name: value for name, value in wire.items() if value is not None}
-        if values.pop(modified.FAR, None) is not None:
-            values[modified.NEAR] = modified.unpack(wire)
+        if values.pop(mtime.FAR, None) is not None:
+            values[mtime.NEAR] = mtime.unpack(wire)
         return cls(**values)
 
     def changed(self, wire: Mapping[str, Any]) -> Attributes:
         """Return a copy with the attributes in ``wire`` updated. A null value removes an attribute."""
         new = Attributes.from_wire(wire)
-        names = (modified.NEAR if name == modified.FAR else name for name in wire)
+        names = (mtime.NEAR if name == mtime.FAR else name for name in wire)
         return replace(self, **{name: getattr(new, name) for name in names})
 
     def lasting(self) -> Attributes:
@@ -112,8 +112,8 @@ def _token(value: Any) -> bool:
 
 _CHECKS: Final[dict[str, tuple[Any, str]]] = {
     "mode": (lambda value: _integer(value, MODE_MAX), "permission bits from 0 to 0o777 (511)"),
-    modified.NEAR: (modified.is_64_bit, "nanoseconds since 1970"),
-    modified.FAR: (modified.is_far, "[seconds, nanoseconds] since 1970"),
+    mtime.NEAR: (mtime.is_64_bit, "nanoseconds since 1970"),
+    mtime.FAR: (mtime.is_far, "[seconds, nanoseconds] since 1970"),
     "charset": (_token, "the name of a character set"),
     "encoding": (_token, "the name of a content coding"),
     "meta": (_meta, f"names and values that are strings, of at most {META_SIZE_BYTES_MAX} bytes together"),

@@ -43,7 +43,7 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.core.keyvalue import LocalKeyValue, VersionedValue
-from gostore.core.tokens import token_of
+from gostore.core.ring_tokens import token_of
 from gostore.env import Env
 from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
 from gostore.services.fs.cluster_interfaces import ViewSource, gather_bounded, owners_of

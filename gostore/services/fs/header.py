@@ -35,7 +35,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, Corrupt
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.services.fs.attributes import ALWAYS, NONE_SET, Attributes, Condition
 
 DIRECTORY_TYPE: Final = "inode/directory"
@@ -105,7 +105,7 @@ class Header:
 
     path: str
     mtime: int
-    """The time of the write, as a hybrid logical clock timestamp (:mod:`gostore.core.stamps`)."""
+    """The time of the write, as a hybrid logical clock timestamp (:mod:`gostore.core.hlc`)."""
     type: str = DIRECTORY_TYPE
     version: int = 1
     write_id: str = ""

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import ConfigError, PolicyError
-from gostore.core.slots import Slot, declare_slot
+from gostore.core.policy_slots import Slot, declare_slot
 
 C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., Any])

@@ -10,7 +10,7 @@ from gostore.comm import Call, Endpoint, remote, service
 from gostore.comm.service import Redirect
 from gostore.config import NodeConfig
 from gostore.core.errors import ConfigError, GoStoreError, PolicyError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.services.user.declare import SLOT, functions_of, name_of
 from gostore.usercode.references import load_reference

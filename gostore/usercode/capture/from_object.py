@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from gostore.core.errors import PolicyError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.usercode.capture.bundle_modules import with_modules
 from gostore.usercode.capture.dependencies import Collector
 

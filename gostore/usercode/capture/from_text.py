@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from gostore.core.errors import BadRequest
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.usercode.capture.source_match import NAMED, first_line
 from gostore.usercode.free_names import bound_in, definition_time_names, global_names, names_read
 from gostore.usercode.free_names import statements as nested

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NoReturn
 
-from gostore.core.ports import Rng
+from gostore.core.env_interfaces import Rng
 from gostore.usercode.module_origin import imported
 from gostore.usercode.runtime import virtual_random, virtual_time
 from gostore.usercode.runtime.bounded_iterators import ITERTOOLS

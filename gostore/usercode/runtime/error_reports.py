@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 
 ERROR_CHARACTERS: Final = 500
 """The maximum length of an error message in an event, in characters. User code can raise messages of any size."""

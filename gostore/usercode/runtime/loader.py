@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from gostore.core.errors import PolicyError
-from gostore.core.slots import SLOTS, PolicySource
+from gostore.core.policy_slots import SLOTS, PolicySource
 from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of

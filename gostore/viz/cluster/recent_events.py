@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.events import Event
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 
 KINDS: Final = ("fault", "suspect", "refute", "member", "master", "raft_leader", "node_started", "node_stopping",
                 "repair_started", "repair_done", "lost_majority", "disk_failed", "node_failed")  # fmt: skip

@@ -15,7 +15,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.animation import AnimationFrames
 from gostore.viz.cluster.graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents

@@ -19,7 +19,7 @@ from typing import Any, Final
 from gostore.cluster.anchored import is_anchor
 from gostore.cluster.ring import HashRing
 from gostore.core.errors import GoStoreError, Timeout
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.graph import width_of
 from gostore.viz.cluster.headline import names_of, number_of
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from gostore.client.status.raft_groups import with_leader
 from gostore.core.events import Event
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.partitions import replica_shortfall
 from gostore.viz.cluster.recent_events import DEADLY, affected_nodes
 from gostore.viz.cluster.view_model import Picture

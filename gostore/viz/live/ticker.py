@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.core.events import KINDS, Event
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.fault_labels import fault_words
 from gostore.viz.cluster.recent_events import format_clock
 from gostore.viz.cluster.view_model import format_bytes, plural

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.core import modified
+from gostore.core import mtime
 from gostore.core.errors import BadRequest, NotFound, Timeout, Unavailable
 from gostore.testbed import Testbed
 
@@ -100,7 +100,7 @@ def test_dates_of_cameras_and_old_disks_come_back(cluster: Testbed, tmp_path: Pa
     cluster.fs.get_tree_sync(f"/{year}", tmp_path / "target")
     assert picture(tmp_path / "target") == picture(source)
     cluster.fs.write_sync(f"/{year}/file", b"", modified_ns=time_ns)
-    assert modified.unpack(cluster.fs.header_sync(f"/{year}/file")) == time_ns
+    assert mtime.unpack(cluster.fs.header_sync(f"/{year}/file")) == time_ns
 
 
 def test_what_cannot_be_stored_is_named_and_the_rest_is_stored(

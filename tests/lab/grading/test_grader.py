@@ -13,7 +13,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab import CheckResult, Lab, Wrong, find_labs, grade, labs_folder, load_lab, simplest
 from gostore.lab.checks import Check, Draws
 from gostore.lab.class_under_test import Subject
@@ -26,7 +26,7 @@ LABS = Path(__file__).parents[3] / "labs"
 
 # A small lab, so that what the grader does with a submission can be seen without a cluster.
 CHECKS = """
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab import check
 
 @check(points=3, hint="say five")

@@ -17,7 +17,7 @@ from gostore.consensus.groups import Groups
 from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
 from gostore.core.events import Event
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env, real_env
 from gostore.services.cls import JoinTimeouts, MembershipService, next_incarnation
 from gostore.storage import Wal

@@ -8,8 +8,8 @@ from unittest.mock import patch
 
 import pytest
 
+from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import GoStoreError
-from gostore.core.pace import Pace
 from gostore.sim import simulate
 from gostore.sim.world import World
 

@@ -10,7 +10,7 @@ from gostore.cluster import RingCache, RingSpec, View
 from gostore.config import StorageConfig
 from gostore.core.address import Address
 from gostore.core.errors import Corrupt
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.env import Env, real_env
 from gostore.services.cls.history import (
     EVENTS_PER_SNAPSHOT,

@@ -18,7 +18,7 @@ from gostore.cluster import (
 )
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Fenced, NotFound
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.services.cls.masters import (
     DeathReport,
     DepartureRequest,

@@ -21,7 +21,7 @@ from gostore.core.errors import (
 )
 from gostore.core.events import Event
 from gostore.core.link_fault import LinkFault
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.services.cls import JoinTimeouts, masters
 from tests.support.policies import REVERSED
 

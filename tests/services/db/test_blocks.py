@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from gostore.core.blocks import BLOCK_STEPS_MAX, Block, run_block, var
 from gostore.core.errors import BadRequest, WrongType
 from gostore.core.transaction import Transaction
+from gostore.core.transaction_blocks import BLOCK_STEPS_MAX, Block, run_block, var
 
 
 def run(store: Any, interleave: Any, steps: list[Any]) -> Any:

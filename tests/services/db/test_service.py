@@ -9,7 +9,6 @@ import pytest
 
 from gostore.config import NodeConfig
 from gostore.core import packing
-from gostore.core.blocks import Block
 from gostore.core.errors import (
     AlreadyExists,
     BadRequest,
@@ -22,6 +21,7 @@ from gostore.core.errors import (
     WrongType,
 )
 from gostore.core.keyvalue import CommitResult, PointRead, Write
+from gostore.core.transaction_blocks import Block
 from gostore.services.db.database import TRANSACTION_SIZE_BYTES_MAX
 
 from .bed import Cluster, begin, play, put, until

@@ -12,7 +12,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import PolicyError
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.submissions import extract_class_source
 from gostore.usercode.runtime.virtual_time import EPOCH_S

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from gostore.core.slots import PolicySource
+from gostore.core.policy_slots import PolicySource
 from gostore.usercode.runtime.loader import Code
 from gostore.usercode.runtime.step_limit import STEPS_MAX, EndlessLoop, StepBudget
 

@@ -56,7 +56,7 @@ from xxhash import xxh3_64_intdigest
 from gostore.cluster.view import View
 from gostore.comm import Reply
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner, Timeout, TooLarge, Unavailable
-from gostore.core.stamps import HybridClock
+from gostore.core.hlc import HybridClock
 from gostore.services.db.lessons.stamped import (
     TimestampedEntry,
     TimestampedLog,

@@ -20,7 +20,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from gostore.core.tokens import shard_of
+from gostore.core.ring_tokens import shard_of
 
 ENTRIES: Final = "fs"
 """Name of the db container that holds directories and file headers."""

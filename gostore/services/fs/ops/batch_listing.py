@@ -17,8 +17,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import NotADirectory, NotFound, TooLarge
+from gostore.core.hlc import stamp_wall_ms
 from gostore.core.keyvalue import Rows
-from gostore.core.stamps import stamp_wall_ms
 from gostore.core.values import unpack
 from gostore.services.fs.cluster_interfaces import gather_bounded
 from gostore.services.fs.header import LINK_TYPE, Header

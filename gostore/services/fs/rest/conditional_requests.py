@@ -11,7 +11,7 @@ from http import HTTPStatus
 from typing import Final, Protocol
 
 from gostore.core.errors import PreconditionFailed
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.services.fs.attributes import ALWAYS, ANY, Condition
 from gostore.services.fs.header import Header, check
 from gostore.services.fs.rest.problems import HttpStatusError

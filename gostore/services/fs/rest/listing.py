@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from aiohttp import web
 
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.env import Env
 from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.header import Header

@@ -14,7 +14,7 @@ from typing import Any
 from aiohttp import web
 
 from gostore.core.errors import Corrupt, IsADirectory, NotFound, Unavailable
-from gostore.core.stamps import stamp_wall_ms
+from gostore.core.hlc import stamp_wall_ms
 from gostore.env import Env
 from gostore.services.fs.filesystem import READ_ATTEMPTS_MAX, FileSystem
 from gostore.services.fs.header import Header

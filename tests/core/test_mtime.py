@@ -7,7 +7,7 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.core import modified
+from gostore.core import mtime
 from gostore.services.fs.attributes import Attributes
 
 YEAR_NS = 31_556_952 * 10**9
@@ -15,17 +15,17 @@ YEAR_NS = 31_556_952 * 10**9
 
 @given(st.integers(-400 * YEAR_NS, 11_000 * YEAR_NS))
 def test_a_time_travels_and_is_stored(time_ns: int) -> None:
-    packed = modified.pack(time_ns)
-    assert modified.unpack(json.loads(json.dumps(packed))) == time_ns
+    packed = mtime.pack(time_ns)
+    assert mtime.unpack(json.loads(json.dumps(packed))) == time_ns
     attributes = Attributes.from_wire(packed)
     assert attributes.modified_ns == time_ns
     assert Attributes.from_value("/f", attributes.to_value()) == attributes
     assert Attributes().changed(packed) == attributes
     assert all(
-        modified.is_64_bit(value) for entry in packed.values() for value in (entry if type(entry) is list else [entry])
+        mtime.is_64_bit(value) for entry in packed.values() for value in (entry if type(entry) is list else [entry])
     )
 
 
 def test_times_of_most_files_are_stored_as_ever() -> None:
-    assert modified.pack(1_700_000_000 * 10**9) == {"modified_ns": 1_700_000_000 * 10**9}
+    assert mtime.pack(1_700_000_000 * 10**9) == {"modified_ns": 1_700_000_000 * 10**9}
     assert Attributes().changed({"modified_ns": None}) == Attributes()

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gostore.consensus import PROFILES, AdaptiveTunables
-from gostore.core.pace import BACKLOG_S, DELAY_S_MAX, DISK, HALF_LIFE_S, OVERLOADED_S, Pace
+from gostore.core.adaptive_timeouts import BACKLOG_S, DELAY_S_MAX, DISK, HALF_LIFE_S, OVERLOADED_S, Pace
 from gostore.services.cls import swim
 
 

@@ -5,7 +5,7 @@ import itertools
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.core.stamps import DRIFT_MS_MAX, HybridClock, stamp_wall_ms
+from gostore.core.hlc import DRIFT_MS_MAX, HybridClock, stamp_wall_ms
 
 # Wall clocks that jump forwards and backwards, and messages between three nodes.
 steps = st.lists(

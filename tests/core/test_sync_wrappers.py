@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from gostore.client.io_thread import client_thread
-from gostore.core.twins import SyncTwins, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
 
 
 class Handle(SyncTwins):

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from gostore.core.errors import PolicyError
-from gostore.core.slots import SLOTS, PolicySource, Slot, declare_slot
+from gostore.core.policy_slots import SLOTS, PolicySource, Slot, declare_slot
 from gostore.usercode.runtime.loader import load_policy
 
 

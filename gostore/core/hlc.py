@@ -7,7 +7,7 @@ stay close to wall time, and respect causality (send < receive).
 
 from __future__ import annotations
 
-from gostore.core.ports import Clock
+from gostore.core.env_interfaces import Clock
 
 LOGICAL_BITS = 16
 
