@@ -4,9 +4,9 @@
 first use.
 """
 
-from gostore.system import own_names
+from gostore.system import stdlib_shadowing
 
-own_names.install()
+stdlib_shadowing.install()
 
 from typing import TYPE_CHECKING  # noqa: E402
 
@@ -15,7 +15,7 @@ from gostore import compat  # noqa: E402
 compat.install()
 
 from gostore.lazy import lazy  # noqa: E402
-from gostore.system.tab import IN_TAB  # noqa: E402
+from gostore.system.browser import IN_TAB  # noqa: E402
 
 if TYPE_CHECKING:
     from gostore import check, lab

@@ -28,9 +28,9 @@ from gostore.core.errors import ConfigError
 from gostore.core.events import Events
 from gostore.core.hlc import NodeHybridClock
 from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, connections_max
-from gostore.system.interfaces import own_address
 from gostore.system.memory import free_bytes
-from gostore.system.private import make_private
+from gostore.system.net_interfaces import own_address
+from gostore.system.private_dirs import make_private
 
 LOG_FORMAT: Final = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 """The format of a line in the log of a real or simulated node."""
@@ -107,7 +107,9 @@ class Env:
     connections_max: int = CONNECTIONS_MAX
     """The maximum number of connections that the node accepts. Half of them are for its REST server."""
     own_address: Callable[[str], str] = lambda host: host
-    """Maps the address that a node binds to the address at which others reach it (:mod:`gostore.system.interfaces`)."""
+    """Maps the address that a node binds to the address at which others reach it
+    (:mod:`gostore.system.net_interfaces`).
+    """
     memory_bytes: Callable[[], int | None] = lambda: None
     """Returns the resident memory of the process in bytes, or None if it is unknown."""
     free_bytes: Callable[[], int | None] = lambda: None

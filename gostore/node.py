@@ -37,9 +37,9 @@ from gostore.services.fs import FsService
 from gostore.services.fs.rest import RestServer
 from gostore.services.user.service import UserServices
 from gostore.storage import BlobStore, Wal
-from gostore.system import loops
+from gostore.system import event_loop
 from gostore.system.allocator import manage_memory
-from gostore.system.interfaces import ALL
+from gostore.system.net_interfaces import ALL
 
 EXIT_FATAL: Final = 70
 """The exit status of a node that stopped after a fatal error (EX_SOFTWARE of sysexits.h)."""
@@ -249,7 +249,7 @@ def run(config: NodeConfig, *, on_ready: Callable[[dict[str, Any]], None], added
 
     Raises a :class:`GoStoreError` if the node cannot start, and ``SystemExit`` after a fatal error.
     """
-    status = loops.run(_serve(config, {}, on_ready, added=added))
+    status = event_loop.run(_serve(config, {}, on_ready, added=added))
     if status:
         raise SystemExit(status)
 

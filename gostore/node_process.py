@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 from gostore.config import NodeConfig
 from gostore.core.errors import GoStoreError
 from gostore.env import LOG_FORMAT, Env, real_env
-from gostore.system import loops
+from gostore.system import event_loop
 
 EXIT_CONFIG: Final = 1
 
@@ -50,7 +50,7 @@ def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, 
         os.write(ready_fd, json.dumps(line).encode() + b"\n")
 
     try:
-        return loops.run(serve(lambda details: report({"ready": details})))
+        return event_loop.run(serve(lambda details: report({"ready": details})))
     except GoStoreError as error:
         report({"error": error.to_wire()})
         return EXIT_CONFIG

@@ -18,7 +18,7 @@ from typing import Any, Generic, TypeVar
 from gostore.client.interrupts import explain, wake_on_signals
 from gostore.core.errors import Unavailable
 from gostore.core.tracebacks import hide_internal_frames
-from gostore.system.loops import new_loop
+from gostore.system.event_loop import new_loop
 
 T = TypeVar("T")
 

@@ -70,7 +70,7 @@ from gostore.core.errors import (
 )
 from gostore.core.events import EventId, current_cause
 from gostore.env import Env
-from gostore.system.interfaces import ALL
+from gostore.system.net_interfaces import ALL
 
 ROUTES_CACHED_MAX: Final = 4096
 CONTACTS_CACHED_MAX: Final = 4096

@@ -40,7 +40,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm.wire import TAG_SIZE_BYTES, Frame, Identity, Packet, ProtocolError, parse_frames
-from gostore.system.tab import IN_TAB
+from gostore.system.browser import IN_TAB
 
 if TYPE_CHECKING or not IN_TAB or find_spec("cryptography"):
     from cryptography.exceptions import InvalidTag

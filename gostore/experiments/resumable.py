@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO, Any, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.system.pool import LostJob, Pool
+from gostore.system.process_pool import LostJob, Pool
 
 Row = dict[str, Any]
 Plan = TypeVar("Plan")

@@ -19,7 +19,7 @@ from gostore.experiments.replay import Token
 from gostore.experiments.resumable import Row, read_rows, run_missing
 from gostore.experiments.revision import code_hash, commit
 from gostore.experiments.simulation import Run, run_seed
-from gostore.system.processes import processors
+from gostore.system.procfs import processors
 
 FIELDS: Final = ("seed", "commit", "code", "nodes", "seconds", "faults", "violations")
 """The fields that every line in a tally of ``gostore sim`` must have."""

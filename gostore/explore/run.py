@@ -38,8 +38,8 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup
 from gostore.explore.start_state import history_after
-from gostore.system.garbage import fewer_collections
-from gostore.system.watched import StatusLine, is_interactive
+from gostore.system.gc_tuning import fewer_collections
+from gostore.system.status_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
 from gostore.viz.cluster.view_model import plural
 

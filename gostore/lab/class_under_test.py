@@ -19,8 +19,8 @@ from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes
 from gostore.lab.sandbox.reply_decoding import StudentError
-from gostore.system.tab import IN_TAB
-from gostore.system.turns import pin_to_one_cpu
+from gostore.system.browser import IN_TAB
+from gostore.system.cpu_affinity import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.viz.cluster.view_model import plural
 

@@ -22,8 +22,8 @@ from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.mistakes import equal_solution
 from gostore.lab.results import CheckResult, Grade
 from gostore.lab.submissions import extract_class_source, read_submission
-from gostore.system.pool import LostJob, Pool
-from gostore.system.processes import processors
+from gostore.system.process_pool import LostJob, Pool
+from gostore.system.procfs import processors
 
 _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 

@@ -24,7 +24,7 @@ from gostore.cluster.anchored import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.launch.invitation import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
 from gostore.launch.processes import ProcessCluster, weak_callback
-from gostore.system.interfaces import own_address
+from gostore.system.net_interfaces import own_address
 from gostore.testbed.attached import AttachedCluster, AttachedFaults
 from gostore.testbed.transport import send_link_faults
 

@@ -22,7 +22,7 @@ from typing import Any
 from gostore.core.errors import ConfigError
 from gostore.launch.spawn import NODE_ENTRY, explain_fork_error, start_zygote
 from gostore.recovery.departure import has_left
-from gostore.system.private import check_owner, make_private
+from gostore.system.private_dirs import check_owner, make_private
 
 RECORD = "cluster.json"
 

@@ -12,7 +12,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from gostore.system import python
+from gostore.system import interpreter
 
 NODE_ENTRY = "gostore.node:main_in_child"
 
@@ -26,9 +26,9 @@ def start_zygote(log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = No
         "owner": os.getpid(),
         "entry": entry,
         "remove": None if remove is None else str(remove),
-        "path": python.module_search_path(),
+        "path": interpreter.module_search_path(),
     }
-    command = python.command("from gostore.launch.zygote import main; main()", json.dumps(options))
+    command = interpreter.command("from gostore.launch.zygote import main; main()", json.dumps(options))
     with open(log, "ab") as output:
         return subprocess.Popen(
             command,

@@ -57,7 +57,7 @@ from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalError
 from gostore.launch.certificates import defer_certificate_loading
 from gostore.launch.spawn import explain_fork_error
-from gostore.system.lifeline import die_with_parent
+from gostore.system.parent_death import die_with_parent
 
 LINE_SIZE_BYTES_MAX = 16 * 1024 * 1024
 """The maximum length of a command. A longer line means that the stream is corrupt, and the zygote exits."""

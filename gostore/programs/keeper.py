@@ -20,9 +20,9 @@ from typing import Any, Final
 
 import msgpack
 
-from gostore.system import frames
-from gostore.system.lifeline import PR_SET_PDEATHSIG, prctl
-from gostore.system.processes import descendants
+from gostore.system import pipe_framing
+from gostore.system.parent_death import PR_SET_PDEATHSIG, prctl
+from gostore.system.procfs import descendants
 
 END_S: Final = 1.0
 """Seconds to wait for a program to exit after it has closed its stdout."""
@@ -101,12 +101,12 @@ def _kill(pid: int) -> None:
 
 
 def send(to: socket.socket, value: Any) -> None:
-    frames.send(to.send, msgpack.packb(value))
+    pipe_framing.send(to.send, msgpack.packb(value))
 
 
 def receive(source: socket.socket) -> Any:
     """Read one msgpack value from the socket. Raises ``EOFError`` if the other end is closed."""
-    return msgpack.unpackb(frames.receive(source.recv))
+    return msgpack.unpackb(pipe_framing.receive(source.recv))
 
 
 def main() -> None:

@@ -14,7 +14,7 @@ import time
 from typing import Final, NamedTuple
 
 from gostore.programs.threads import AVAILABLE, BUSY, CLOCK, NEVER, IdleDetectionUnavailable, IdleDetector, ThreadStatus
-from gostore.system.processes import descendants, processor_s
+from gostore.system.procfs import descendants, processor_s
 
 WORK_S_MAX: Final = 10.0
 """CPU time, in seconds, that a program may use before it reads a pending input line."""

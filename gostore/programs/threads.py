@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from gostore.system.processes import stat_of
+from gostore.system.procfs import stat_of
 
 _ARM: Final = platform.machine() in ("aarch64", "arm64")
 AVAILABLE: Final = sys.platform == "linux" and platform.machine() in ("x86_64", "aarch64", "arm64")

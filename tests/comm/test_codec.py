@@ -39,7 +39,7 @@ CHACHA = Codec("test", SECRET, b"b" * 16, cipher=CHACHA20_POLY1305)
 def in_a_tab() -> type[Codec]:
     """As it is in a browser tab without the package cryptography."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("gostore.system.tab.IN_TAB", True)
+        patch.setattr("gostore.system.browser.IN_TAB", True)
         patch.setitem(sys.modules, "cryptography", None)
         return cast(type[Codec], load(Path(packets.__file__)).Codec)
 

@@ -1,4 +1,4 @@
-"""The worker side of a sweep: computes rows in a process of :mod:`gostore.system.pool`.
+"""The worker side of a sweep: computes rows in a process of :mod:`gostore.system.process_pool`.
 
 The function's printed output is captured. If the row fails, the end of that output is added to its error.
 """

@@ -14,7 +14,7 @@ from typing import Any, Final
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner
 from gostore.system.extras import how_to_install
-from gostore.system.pool import LostJob, Worker
+from gostore.system.process_pool import LostJob, Worker
 from gostore.usercode.capture.pickled_function import PickledFunction
 
 TASKS_EACH: Final = 8
@@ -47,7 +47,7 @@ def run_on_dask(
 ) -> Iterator[tuple[Job, Outcome | LostJob]]:
     """Run ``jobs`` on the dask ``client``, and yield ``(job, outcome)`` pairs as they complete.
 
-    The pairs are the same as those of a local :class:`~gostore.system.pool.Pool`.
+    The pairs are the same as those of a local :class:`~gostore.system.process_pool.Pool`.
     """
     try:
         from distributed import as_completed

@@ -32,8 +32,8 @@ from gostore.experiments.sweeps.records import VERSION, Key, Records, key_of, py
 from gostore.experiments.sweeps.runs import NODE_FAILURES
 from gostore.experiments.sweeps.sources import source_of
 from gostore.system.extras import how_to_install
-from gostore.system.pool import LostJob, Pool
-from gostore.system.processes import processors
+from gostore.system.process_pool import LostJob, Pool
+from gostore.system.procfs import processors
 from gostore.usercode.capture.fingerprint import FORMER_DIGITS, CodeFingerprint
 from gostore.usercode.capture.pickled_function import PickledFunction, pack_function, pickle_by_value
 from gostore.usercode.module_origin import is_own

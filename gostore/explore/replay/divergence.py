@@ -18,7 +18,7 @@ from typing import Any, Final
 from gostore.core.policy_slots import PolicySource
 from gostore.protocol.program import Runnable
 from gostore.recordings.recording import Recording
-from gostore.system import python
+from gostore.system import interpreter
 
 LIMIT_S: Final = 60.0
 
@@ -51,7 +51,7 @@ def _same_with(recording: Recording, seed: str) -> bool:
         path = recording.save(Path(folder) / "run.gsrec")
         try:
             process = subprocess.run(
-                python.command(_CODE, str(path)), env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True,
+                interpreter.command(_CODE, str(path)), env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True,
                 timeout=LIMIT_S, check=False,
             )  # fmt: skip
         except (subprocess.TimeoutExpired, OSError):  # OSError: a browser cannot start processes

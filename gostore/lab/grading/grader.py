@@ -25,9 +25,9 @@ from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.submissions import Submission, cells_of, extract_class_source
 from gostore.programs.program import Program
 from gostore.sim.errors import SEED_AND_TIME, LimitError
+from gostore.system.browser import IN_TAB
 from gostore.system.browser_stubs import OnlyOnAComputer
-from gostore.system.garbage import freeze_existing_objects
-from gostore.system.tab import IN_TAB
+from gostore.system.gc_tuning import freeze_existing_objects
 
 if TYPE_CHECKING:
     from gostore.lab.grading.parallel import Run

@@ -20,8 +20,8 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.results import quiet
-from gostore.system.pool import LostJob, Pool
-from gostore.system.processes import free_processors
+from gostore.system.process_pool import LostJob, Pool
+from gostore.system.procfs import free_processors
 
 START_AFTER_S: Final = 0.3
 """The delay, in seconds, before workers are started.

@@ -33,8 +33,8 @@ from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_s
 from gostore.protocol.node import Action, Core, Failed, Reply
 from gostore.protocol.program import StartArguments
 from gostore.protocol.values import pack, short
-from gostore.system import frames
-from gostore.system.processes import processor_s, stat_of
+from gostore.system import pipe_framing
+from gostore.system.procfs import processor_s, stat_of
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
@@ -206,13 +206,13 @@ class SandboxProcess:
 
     def _write(self, question: Any) -> None:
         try:
-            frames.send(self._put, self._pack(question))
+            pipe_framing.send(self._put, self._pack(question))
         except OSError:
             raise self._ended() from None
 
     def _read(self) -> Any:
         try:
-            answer = frames.receive_only(self._read_chunk, ANSWER_BYTES_MAX)
+            answer = pipe_framing.receive_only(self._read_chunk, ANSWER_BYTES_MAX)
         except EOFError:
             raise self._ended() from None
         except ValueError as error:

@@ -32,7 +32,7 @@ from gostore.lab.sandbox.set_codec import pack_with_sets, unpack_with_sets
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
 from gostore.protocol.program import Program
 from gostore.protocol.values import unpack
-from gostore.system import frames
+from gostore.system import pipe_framing
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import failure_facts
@@ -345,15 +345,15 @@ def main() -> None:
 
 
 def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], int], nothing: int) -> None:
-    first = msgpack.unpackb(frames.receive_only(read))
+    first = msgpack.unpackb(pipe_framing.receive_only(read))
     os.dup2(nothing, 2)  # until now, the grader needed stderr for start-up errors
     missing = confine()
     gc.freeze()
 
     def consult(question: Any) -> Any:
-        frames.send(write, _pack(question))
+        pipe_framing.send(write, _pack(question))
         try:
-            return msgpack.unpackb(frames.receive_only(read))
+            return msgpack.unpackb(pipe_framing.receive_only(read))
         except EOFError:  # exit at once, so that the class cannot catch it
             os._exit(0)
 
@@ -361,12 +361,12 @@ def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], i
         source = PolicySource(first["name"], first["source"])
         runner = Runner(source, first["protocol"], consult, begun_s=first["begun_s"])
     except BaseException as error:
-        frames.send(write, _pack([str(error), missing]))
+        pipe_framing.send(write, _pack([str(error), missing]))
         return
     answer: Any = ["", missing]
     while True:
-        frames.send(write, _pack(answer))
-        answer = runner.answer(msgpack.unpackb(frames.receive_only(read), strict_map_key=False))
+        pipe_framing.send(write, _pack(answer))
+        answer = runner.answer(msgpack.unpackb(pipe_framing.receive_only(read), strict_map_key=False))
 
 
 if __name__ == "__main__":

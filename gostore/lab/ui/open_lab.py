@@ -16,7 +16,7 @@ from gostore.lab.grading.grader import failure, grade, run_check
 from gostore.lab.labs import Lab
 from gostore.lab.results import CheckResult, quiet
 from gostore.lab.sandbox.client import ALONE
-from gostore.system.watched import StatusLine, is_notebook
+from gostore.system.status_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from gostore.system.tab import IN_TAB
+from gostore.system.browser import IN_TAB
 
 log = logging.getLogger(__name__)
 

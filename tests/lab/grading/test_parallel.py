@@ -14,7 +14,7 @@ from gostore.lab.grading import parallel
 from gostore.lab.grading.grader import SETS
 from gostore.lab.mistakes import mistakes_of
 from gostore.lab.sandbox import client
-from gostore.system.processes import children
+from gostore.system.procfs import children
 
 CHECKS = """
 import os

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.system import frames
+from gostore.system import pipe_framing
 
 
 class Pipe:
@@ -36,35 +36,35 @@ class Pipe:
 def test_what_was_sent_arrives(messages: list[bytes], sizes: list[int]) -> None:
     pipe = Pipe(sizes)
     for message in messages:
-        frames.send(pipe.write, message)
-    assert [frames.receive(pipe.read) for _ in messages] == messages
+        pipe_framing.send(pipe.write, message)
+    assert [pipe_framing.receive(pipe.read) for _ in messages] == messages
     with pytest.raises(EOFError):
-        frames.receive(pipe.read)
+        pipe_framing.receive(pipe.read)
 
 
 def test_a_message_that_is_cut_or_too_long_is_refused() -> None:
     pipe = Pipe([100])
-    frames.send(pipe.write, b"twelve bytes")
+    pipe_framing.send(pipe.write, b"twelve bytes")
     whole = pipe.held
     pipe.held = whole[:-1]
     with pytest.raises(EOFError):
-        frames.receive(pipe.read)
+        pipe_framing.receive(pipe.read)
     pipe.held = whole
     with pytest.raises(ValueError, match="12 bytes; at most 11 are read"):
-        frames.receive(pipe.read, 11)
+        pipe_framing.receive(pipe.read, 11)
 
 
 @given(st.sampled_from([0, 1, 4091, 4092, 4093, 9000]), st.lists(st.integers(1, 5000), max_size=4))
 def test_the_only_message_arrives(size: int, sizes: list[int]) -> None:
     pipe, message = Pipe(sizes), (bytes(range(256)) * 36)[:size]
-    frames.send(pipe.write, message)
-    assert frames.receive_only(pipe.read) == message
+    pipe_framing.send(pipe.write, message)
+    assert pipe_framing.receive_only(pipe.read) == message
     with pytest.raises(EOFError):
-        frames.receive_only(pipe.read)
+        pipe_framing.receive_only(pipe.read)
 
 
 def test_a_short_message_takes_one_read_and_nothing_may_follow_it() -> None:
-    reads = [frames.LENGTH.pack(3) + b"one", frames.LENGTH.pack(3) + b"two and more"]
-    assert frames.receive_only(lambda _: reads.pop(0)) == b"one"
+    reads = [pipe_framing.LENGTH.pack(3) + b"one", pipe_framing.LENGTH.pack(3) + b"two and more"]
+    assert pipe_framing.receive_only(lambda _: reads.pop(0)) == b"one"
     with pytest.raises(ValueError, match="3 bytes, and 9 more after it"):
-        frames.receive_only(lambda _: reads.pop(0))
+        pipe_framing.receive_only(lambda _: reads.pop(0))

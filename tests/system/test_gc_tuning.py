@@ -6,12 +6,12 @@ import gc
 import subprocess
 import sys
 
-from gostore.system.garbage import COLLECTED_AFTER, FROZEN_BY_PYTHON_MAX, fewer_collections, freeze_existing_objects
+from gostore.system.gc_tuning import COLLECTED_AFTER, FROZEN_BY_PYTHON_MAX, fewer_collections, freeze_existing_objects
 
 # In a process of its own: the tests have set their objects aside for good.
 CYCLES = """
 import gc, weakref
-from gostore.system.garbage import freeze_existing_objects
+from gostore.system.gc_tuning import freeze_existing_objects
 
 class Cycle:
     def __init__(self):

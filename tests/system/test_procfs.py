@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from gostore.system.processes import free_processors, processor_s, processors, stat_of
+from gostore.system.procfs import free_processors, processor_s, processors, stat_of
 
 
 @pytest.fixture

@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Generic, Self, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.system import frames, lifeline, own_names, python
+from gostore.system import interpreter, parent_death, pipe_framing, stdlib_shadowing
 
 BATCH_S: Final = 0.1
 """The target duration of one batch of jobs for a worker process, in seconds. Short jobs are sent together."""
@@ -38,7 +38,7 @@ LAST_WORDS_MAX: Final = 1_000
 
 _BOOT: Final = (
     "import json; sys.path.extend(place for place in json.loads(sys.argv[1]) if place not in sys.path); "
-    "from gostore.system.pool import serve; serve()"
+    "from gostore.system.process_pool import serve; serve()"
 )
 
 Job = TypeVar("Job")
@@ -92,7 +92,7 @@ class Worker(Generic[Job, Result]):
 
     def _start(self) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(
-            python.command(_BOOT, json.dumps(python.module_search_path())),
+            interpreter.command(_BOOT, json.dumps(interpreter.module_search_path())),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,  # Only read for errors during the start.
@@ -104,7 +104,7 @@ class Worker(Generic[Job, Result]):
         if self._stopped:  # stop() was called while the process was being created.
             self._end()
         try:
-            _send(process.stdin, (sys.path, own_names.shadowed_modules(), pickle.dumps(self._prepare)))
+            _send(process.stdin, (sys.path, stdlib_shadowing.shadowed_modules(), pickle.dumps(self._prepare)))
             _answer(process.stdout)
         except (EOFError, OSError, ValueError):
             assert process.stderr is not None
@@ -142,11 +142,11 @@ class Worker(Generic[Job, Result]):
 
 
 def _send(pipe: Any, value: Any) -> None:
-    frames.send(pipe.write, pickle.dumps(value))
+    pipe_framing.send(pipe.write, pickle.dumps(value))
 
 
 def _receive(pipe: Any) -> Any:
-    return pickle.loads(frames.receive(pipe.read))  # noqa: S301 - from our own parent or child
+    return pickle.loads(pipe_framing.receive(pipe.read))  # noqa: S301 - from our own parent or child
 
 
 def _answer(pipe: Any) -> Any:
@@ -257,13 +257,13 @@ class Pool(Generic[Job, Result]):
 def serve() -> None:
     """Run the main loop of a worker process: execute jobs until the input is closed or the parent dies."""
     questions, answers = os.fdopen(os.dup(0), "rb", 0), os.fdopen(os.dup(1), "wb", 0)
-    lifeline.exit_when_pipe_closes(questions.fileno())
+    parent_death.exit_when_pipe_closes(questions.fileno())
     nothing = os.open(os.devnull, os.O_RDWR)
     for number in (0, 1, 2):
         os.dup2(nothing, number)
     try:
         sys.path[:], taken, prepare = _receive(questions)
-        own_names.apply_shadowing(taken)
+        stdlib_shadowing.apply_shadowing(taken)
         do = pickle.loads(prepare)()  # noqa: S301 - from our own parent
         _send(answers, (None, None))
         while True:

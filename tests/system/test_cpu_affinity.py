@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from gostore.system.turns import pin_to_one_cpu
+from gostore.system.cpu_affinity import pin_to_one_cpu
 
 pytestmark = pytest.mark.skipif(
     sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2, reason="needs Linux and two processors"

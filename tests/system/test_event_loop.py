@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from gostore.system.loops import run
+from gostore.system.event_loop import run
 
 
 def test_a_timer_never_comes_early() -> None:

@@ -13,8 +13,8 @@ from unittest import mock
 import pytest
 
 from gostore.core.errors import BadRequest
-from gostore.system import frames
-from gostore.system.pool import LostJob, Pool, Worker
+from gostore.system import pipe_framing
+from gostore.system.process_pool import LostJob, Pool, Worker
 
 
 def doubling(deadly: int, wrong: int) -> Callable[[int], int]:
@@ -82,7 +82,7 @@ def test_an_answer_that_came_with_another_is_no_timeout() -> None:
     reader, writer = os.pipe()
     with open(reader, "rb", 0) as pipe, open(writer, "wb", 0) as answers:
         for number in range(3):
-            frames.send(answers.write, pickle.dumps((number, None)))
+            pipe_framing.send(answers.write, pickle.dumps((number, None)))
         worker: Worker[int, int] = Worker(partial(doubling, -1, -1))
         worker._process = mock.Mock(stdin=io.BytesIO(), stdout=pipe)
         assert worker.run(range(3), 0.2) == [(0, 0), (1, 1), (2, 2)]
