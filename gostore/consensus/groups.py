@@ -54,7 +54,7 @@ from gostore.core.adaptive_timeouts import DISK
 from gostore.core.errors import Corrupt, GoStoreError, Timeout, Unavailable
 from gostore.core.events import EventId, current_cause
 from gostore.env import Env
-from gostore.storage.advice import START_EMPTY
+from gostore.storage.disk_errors import START_EMPTY
 from gostore.storage.wal import Wal
 
 UNSYNCED_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024

@@ -43,10 +43,10 @@ from gostore.core.env_interfaces import File
 from gostore.core.errors import Corrupt, NotFound, TooLarge, Unavailable
 from gostore.env import Env, resolve
 from gostore.storage import segments
-from gostore.storage.advice import advise_after_disk_error
-from gostore.storage.files import SegmentFiles
-from gostore.storage.index import BUFFERED, GroupIndex, LogIndex, decode_location, encode_location
+from gostore.storage.disk_errors import advise_after_disk_error
+from gostore.storage.segment_files import SegmentFiles
 from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord, Scan, SegmentHeader
+from gostore.storage.wal_index import BUFFERED, GroupIndex, LogIndex, decode_location, encode_location
 
 # Maximum number of bytes appended but not yet written. A higher value absorbs longer bursts while the disk stalls; a
 # lower value uses less memory.

@@ -9,7 +9,7 @@ import pytest
 
 from gostore.config import KIB, StorageConfig
 from gostore.core.errors import Corrupt, NotFound, NotSupported, TooLarge, Unavailable
-from gostore.storage import Record, Wal, files, segments, wal
+from gostore.storage import Record, Wal, segment_files, segments, wal
 
 BIG = StorageConfig()
 
@@ -316,7 +316,7 @@ def test_few_files_are_open(kit: Any) -> None:
                 fill(log, 1, 10)
                 await log.sync()
             assert len(list(log.records(1))) == 600
-            assert len(log._files._handles) <= files.HANDLES_MAX
+            assert len(log._files._handles) <= segment_files.HANDLES_MAX
 
     kit.run(main())
 

@@ -19,7 +19,7 @@ from gostore.core.errors import Corrupt, Fenced, NotSupported, Unavailable
 from gostore.env import Env
 from gostore.services.cls.masters import NodeEvent, apply
 from gostore.storage import Wal
-from gostore.storage.advice import advise_after_disk_error
+from gostore.storage.disk_errors import advise_after_disk_error
 
 GROUP: Final = 0
 EVENT: Final = 1

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.storage import index as index_module
 from gostore.storage import segments
-from gostore.storage.index import BUFFERED, MISSING, GroupIndex, LogIndex, decode_location, encode_location
+from gostore.storage import wal_index as index_module
 from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord
+from gostore.storage.wal_index import BUFFERED, MISSING, GroupIndex, LogIndex, decode_location, encode_location
 
 steps = st.lists(
     st.tuples(st.sampled_from(["append", "append", "append", "suffix", "prefix", "beyond"]), st.floats(0, 1)),
