@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import wire
 from gostore.comm.calls import Session
-from gostore.comm.service import Call, Function, Redirect, Reply, current_call, functions_of
+from gostore.comm.service_decorators import Call, Function, Redirect, Reply, current_call, functions_of
 from gostore.comm.wire import ERROR, RESPONSE, Frame, Origin
 from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import (

@@ -21,17 +21,17 @@ from collections.abc import Sequence
 from typing import Any, Final, cast
 
 from gostore.comm import wire
-from gostore.comm.answers import RpcServer
 from gostore.comm.calls import CallLimits
-from gostore.comm.directory import Directory, Resolver
+from gostore.comm.client import RpcClient
 from gostore.comm.dispatch import Dispatcher
-from gostore.comm.links import Links
+from gostore.comm.link_faults import Links
 from gostore.comm.outbox import RECONNECT_WAIT_S, Outbox, look_up
 from gostore.comm.packets import AES_256_GCM, CHACHA20_POLY1305, Codec, make_salt
+from gostore.comm.peer_directory import Directory, Resolver
 from gostore.comm.peers import Peer
 from gostore.comm.receiver import Receiver
-from gostore.comm.requests import RpcClient
-from gostore.comm.service import Reply, current_call
+from gostore.comm.server import RpcServer
+from gostore.comm.service_decorators import Reply, current_call
 from gostore.comm.transport import Datagrams, Stream
 from gostore.comm.wire import (
     BACK,

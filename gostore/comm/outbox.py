@@ -12,8 +12,8 @@ from collections.abc import Callable, Sized
 from functools import lru_cache
 from typing import Final
 
-from gostore.comm.counts import Counts
-from gostore.comm.links import DELAYED_FRAMES_MAX, Links
+from gostore.comm.counters import Counts
+from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
 from gostore.comm.packets import Codec
 from gostore.comm.peers import Peer
 from gostore.comm.transport import STREAM_QUEUE_SIZE_BYTES_MAX, Datagrams, Stream

@@ -51,7 +51,7 @@ if TYPE_CHECKING or not IN_TAB or find_spec("cryptography"):
     from cryptography.hazmat.primitives.hashes import SHA256
     from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 else:
-    from gostore.comm.unencrypted import AES, AESGCM, GCM, HKDF, SHA256, ChaCha20Poly1305, Cipher, InvalidTag
+    from gostore.comm.null_cipher import AES, AESGCM, GCM, HKDF, SHA256, ChaCha20Poly1305, Cipher, InvalidTag
 
 VERSION: Final = 2
 STREAM_BIT: Final = 1 << 63

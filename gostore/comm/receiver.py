@@ -7,10 +7,10 @@ from collections.abc import Callable
 from typing import Any
 
 from gostore.comm.decoder import Buffers
-from gostore.comm.directory import Directory
-from gostore.comm.links import DELAYED_FRAMES_MAX, Links
+from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
 from gostore.comm.outbox import Outbox
 from gostore.comm.packets import VERSION, Codec
+from gostore.comm.peer_directory import Directory
 from gostore.comm.peers import Peer
 from gostore.comm.transport import InboundConnection, Stream
 from gostore.comm.wire import (

@@ -42,7 +42,7 @@ from typing import Any, Final
 
 from gostore.cluster.members import node_of
 from gostore.comm.endpoint import Endpoint
-from gostore.comm.service import Call, current_call, remote, service
+from gostore.comm.service_decorators import Call, current_call, remote, service
 from gostore.consensus.deadlines import Deadlines
 from gostore.consensus.group import Compaction, Group, StateMachine
 from gostore.consensus.messages import OF_LEADERS, Append, Chunk, Message, message_from_wire, size_of

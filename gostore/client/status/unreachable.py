@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from gostore.comm.probe import ProbeOutcome, explain, probe
+from gostore.comm.connection_diagnosis import ProbeOutcome, explain, probe
 from gostore.core.address import Address
 
 LOCK: Final = "lock"

@@ -27,7 +27,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from gostore.cluster import LIVE, Member, NodeState, View
-from gostore.comm.probe import explain, probe
+from gostore.comm.connection_diagnosis import explain, probe
 from gostore.config import split_host_port
 from gostore.core.address import Address
 from gostore.core.errors import (

@@ -11,7 +11,7 @@ from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
 from gostore.cluster import View
 from gostore.comm import Endpoint, current_call
-from gostore.comm.service import Redirect
+from gostore.comm.service_decorators import Redirect
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, Unavailable, Unreachable
 from gostore.env import Env

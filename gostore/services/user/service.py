@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import Call, Endpoint, remote, service
-from gostore.comm.service import Redirect
+from gostore.comm.service_decorators import Redirect
 from gostore.config import NodeConfig
 from gostore.core.errors import ConfigError, GoStoreError, PolicyError
 from gostore.core.policy_slots import PolicySource

@@ -17,7 +17,7 @@ import pytest
 
 from gostore.cluster import Member, NodeState, RingSpec, View, Watchers, changes_between
 from gostore.comm import Call, Reply
-from gostore.comm.service import functions_of
+from gostore.comm.service_decorators import functions_of
 from gostore.config import FsConfig, NodeConfig, RestConfig
 from gostore.core.address import Address
 from gostore.core.errors import Conflict, Corrupt, GoStoreError, NotFound, Timeout, error_from_wire

@@ -7,7 +7,7 @@ from typing import Any, Optional
 import pytest
 
 from gostore.comm import Call, remote, service
-from gostore.comm.service import Function, functions_of
+from gostore.comm.service_decorators import Function, functions_of
 from gostore.comm.wire import pack
 from gostore.core.errors import BadRequest
 

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import calls
 from gostore.comm.calls import Callee, CallLimits, OutCall
-from gostore.comm.directory import Directory
+from gostore.comm.client import RpcClient
 from gostore.comm.dispatch import Answer, Dispatcher, Job, error_answer
 from gostore.comm.outbox import Outbox
+from gostore.comm.peer_directory import Directory
 from gostore.comm.peers import NOWHERE, Peer
-from gostore.comm.requests import RpcClient
-from gostore.comm.service import Call
+from gostore.comm.service_decorators import Call
 from gostore.comm.wire import HELLO_ACK, POKE, REFUSED, REQUEST, UNSEEN, WORKING, Frame, Identity, Origin, Packet
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Unavailable
 from gostore.core.events import EventId
