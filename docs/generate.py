@@ -47,7 +47,7 @@ GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "The store": (
         "Read this first: what a node is made of, and its clients.",
         (
-            "", "core", "system", "cluster", "storage", "comm", "consensus", "services/cls", "services/db",
+            "", "core", "system", "cluster", "storage", "comm", "consensus", "services/membership", "services/db",
             "services/db/lessons", "services/fs", "services/fs/rest", "services/admin", "services", "client",
             "recovery",
         ),

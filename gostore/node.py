@@ -29,12 +29,12 @@ from gostore.recovery.copies import refuse_copy
 from gostore.recovery.departure import format_rejoin_advice, mark_left, refuse_removed, set_aside
 from gostore.recovery.owner import refuse_other_owner
 from gostore.services.admin import AdminService
-from gostore.services.cls import MembershipService, next_incarnation
-from gostore.services.cls.arrival import discover_cluster
-from gostore.services.cls.history import MembershipLog
 from gostore.services.db import DbService
 from gostore.services.fs import FsService
 from gostore.services.fs.rest import RestServer
+from gostore.services.membership import MembershipService, next_incarnation
+from gostore.services.membership.first_start import discover_cluster
+from gostore.services.membership.persistence import MembershipLog
 from gostore.services.user.service import UserServices
 from gostore.storage import BlobStore, Wal
 from gostore.system import event_loop

@@ -23,8 +23,8 @@ from gostore.core.errors import BadRequest, ConfigError, Corrupt, GoStoreError, 
 from gostore.env import Env
 from gostore.recovery import fence
 from gostore.recovery import offline as recover
-from gostore.services.cls.state import MASTERS_GROUP
 from gostore.services.db.raft import GROUPS_FROM
+from gostore.services.membership.node_state import MASTERS_GROUP
 from gostore.sim.cluster import SimCluster
 from gostore.sim.disk import SimDisk
 from gostore.storage import Wal

@@ -43,7 +43,7 @@ from gostore.core.address import Address
 from gostore.core.errors import Timeout
 from gostore.env import memory_bytes
 from gostore.experiments.simulation import run_seed
-from gostore.services.cls import MembershipService, next_incarnation
+from gostore.services.membership import MembershipService, next_incarnation
 from gostore.sim import simulate
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal

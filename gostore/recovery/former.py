@@ -38,9 +38,9 @@ from gostore.consensus.ready import HardState
 from gostore.core.errors import ConfigError, Corrupt, NotSupported
 from gostore.env import Env
 from gostore.recovery.offline import open_stopped_nodes
-from gostore.services.cls.history import read_disk_id
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.db.service import FORMER_GROUPS, holds
+from gostore.services.membership.persistence import read_disk_id
 from gostore.storage import Wal
 
 ENTRY, TRUNCATE, PROMISE, BEGIN, PIECE, END = range(6)

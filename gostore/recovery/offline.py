@@ -43,12 +43,12 @@ from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.env import Env, real_env
 from gostore.recovery import fence
 from gostore.recovery.owner import other_owner
-from gostore.services.cls import masters
-from gostore.services.cls.history import MembershipLog, read_disk_id
-from gostore.services.cls.machine import MembershipMachine
-from gostore.services.cls.state import MASTERS_GROUP
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.db.service import FORMER_GROUPS, LOGS_FROM, holds
+from gostore.services.membership import decision_rules
+from gostore.services.membership.node_state import MASTERS_GROUP
+from gostore.services.membership.persistence import MembershipLog, read_disk_id
+from gostore.services.membership.state_machine import MembershipMachine
 from gostore.storage import Wal
 
 TERMS_JUMP: Final = 1_000_000
@@ -373,4 +373,6 @@ def _without(view: View, lost: Iterable[str], master: str, term: int) -> View:
             member = member.to(NodeState.OFFLINE)
             changes.append(member)
         changes.append(replace(member.to(NodeState.LEFT), rings=()))
-    return masters.apply(view, masters.NodeEvent(view.epoch + 1, view.digest, term, master, tuple(changes)))
+    return decision_rules.apply(
+        view, decision_rules.NodeEvent(view.epoch + 1, view.digest, term, master, tuple(changes))
+    )

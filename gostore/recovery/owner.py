@@ -12,7 +12,7 @@ from gostore.cluster import Member, NodeState, View
 from gostore.core.errors import ConfigError
 from gostore.env import Env
 from gostore.recovery.departure import LEFT
-from gostore.services.cls.history import read_disk_id
+from gostore.services.membership.persistence import read_disk_id
 
 
 def other_owner(view: View | None, name: str, mark: str) -> Member | None:

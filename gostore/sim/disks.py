@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from gostore.cluster import replica_of
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.group import Group
-from gostore.services.cls.history import read_disk_id
+from gostore.services.membership.persistence import read_disk_id
 
 if TYPE_CHECKING:
     from gostore.node import Node

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from gostore.consensus import PROFILES, AdaptiveTunables
 from gostore.core.adaptive_timeouts import BACKLOG_S, DELAY_S_MAX, DISK, HALF_LIFE_S, OVERLOADED_S, Pace
-from gostore.services.cls import swim
+from gostore.services.membership import swim
 
 
 def busy(delay_s: float, samples: int = 20) -> Pace:

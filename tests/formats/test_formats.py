@@ -53,8 +53,8 @@ from gostore.core.errors import ConfigError, GoStoreError, NotSupported
 from gostore.core.values import unpack
 from gostore.env import Env
 from gostore.recovery import fence
-from gostore.services.cls import history, machine, masters
 from gostore.services.db.machine import Restorer, ShardMachine, unpack_command
+from gostore.services.membership import decision_rules, persistence, state_machine
 from gostore.storage import Wal
 
 
@@ -112,11 +112,11 @@ def test_the_records_of_consensus(tmp_path: Path) -> None:
 def test_the_history_of_the_cluster(tmp_path: Path) -> None:
     view, events = view_and_events()
     for event in events:
-        view = masters.apply(view, event)
+        view = decision_rules.apply(view, event)
 
     def look(wal: Wal) -> None:
-        assert history.MembershipLog(wal).load(RingCache()) == view
-        found = [machine.unpack(entry.payload) for entry in ReplicaJournal(wal, MASTERS).standing()]
+        assert persistence.MembershipLog(wal).load(RingCache()) == view
+        found = [state_machine.unpack(entry.payload) for entry in ReplicaJournal(wal, MASTERS).standing()]
         assert found == events
 
     on_log(tmp_path, look)
@@ -216,9 +216,9 @@ def test_a_later_log_of_a_group_is_refused(tmp_path: Path) -> None:
             lambda: ReplicaJournal(wal, 50),
             "the log of group 50 has format version 2; this release reads version 1: run the release that wrote it",
         )
-        wal.append(history.GROUP, 0, wal.last_index(history.GROUP) + 1, b"", 3)
+        wal.append(persistence.GROUP, 0, wal.last_index(persistence.GROUP) + 1, b"", 3)
         refused(
-            lambda: history.MembershipLog(wal).load(RingCache()),
+            lambda: persistence.MembershipLog(wal).load(RingCache()),
             "record 4 of the membership log is of kind 3, which this release does not know: run the release that wrote",
         )
 
@@ -227,13 +227,15 @@ def test_a_later_log_of_a_group_is_refused(tmp_path: Path) -> None:
 
 def test_a_later_state_is_refused() -> None:
     view, events = view_and_events()
-    later = {**masters.apply(view, events[0]).to_wire(), "version": 2}
+    later = {**decision_rules.apply(view, events[0]).to_wire(), "version": 2}
     words = "a view of the cluster has format version 2; this release reads version 1: run the release that wrote it"
     refused(lambda: View.from_wire(later), words)
-    member = machine.MembershipMachine(view, lambda event, view: None)
+    member = state_machine.MembershipMachine(view, lambda event, view: None)
     refused(lambda: member.restore([msgpack.packb(later)]), words)
     wire = [*events[0].to_wire(), "more"]
-    refused(lambda: machine.unpack(msgpack.packb(wire)), "has 9 fields; this release reads 8: run the release that")
+    refused(
+        lambda: state_machine.unpack(msgpack.packb(wire)), "has 9 fields; this release reads 8: run the release that"
+    )
     piece = msgpack.packb(["header", 2, 2, 7, False])
     refused(
         lambda: Restorer(2, 1 << 20).add(piece),
@@ -283,7 +285,7 @@ def test_a_later_small_file_is_refused(tmp_path: Path, name: str, content: bytes
 
     async def start(env: Env) -> None:
         await fence.pass_fence(env, SECRET)
-        await history.next_incarnation(env)
+        await persistence.next_incarnation(env)
 
     job: Callable[[Env], Awaitable[None]] = start
     refused(lambda: in_env(tmp_path / "node", job), words)

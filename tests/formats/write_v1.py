@@ -32,10 +32,10 @@ from gostore.consensus.ready import HardState
 from gostore.core.address import Address
 from gostore.env import Env, real_env
 from gostore.recovery import fence
-from gostore.services.cls.history import MembershipLog
-from gostore.services.cls.machine import pack as pack_event
-from gostore.services.cls.masters import NodeEvent, apply
 from gostore.services.db.machine import ShardMachine, pack_command
+from gostore.services.membership.decision_rules import NodeEvent, apply
+from gostore.services.membership.persistence import MembershipLog
+from gostore.services.membership.state_machine import pack as pack_event
 from gostore.storage import Wal
 
 V1 = Path(__file__).parent / "v1"

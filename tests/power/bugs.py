@@ -45,15 +45,15 @@ from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.transaction import Transaction
 from gostore.experiments import simulation, workload
-from gostore.services.cls import admission
-from gostore.services.cls import service as cls_service
-from gostore.services.cls.state import MASTERS_GROUP
 from gostore.services.db import coordinator, machine, mvcc, transaction
 from gostore.services.db import service as db_service
 from gostore.services.fs.content import chunks
 from gostore.services.fs.maintenance import gc, repair
 from gostore.services.fs.namespace import transactions as fs_transactions
 from gostore.services.fs.namespace import tree
+from gostore.services.membership import join
+from gostore.services.membership import service as cls_service
+from gostore.services.membership.node_state import MASTERS_GROUP
 from gostore.storage import blobs, segments, wal
 
 
@@ -468,7 +468,7 @@ def incarnation_reused() -> Any:
 @bug("services.cls.admission", "a node that restarts builds upon the view that it has saved", dense("kill"))
 def saved_view_is_trusted() -> Any:
     def all_offline(view: Any) -> Any:
-        return replace(admission.all_offline(view), digest=view.digest)
+        return replace(join.all_offline(view), digest=view.digest)
 
     return patch.object(cls_service, "all_offline", all_offline)
 

@@ -18,9 +18,9 @@ from gostore.client.nodes import ProcessState
 from gostore.comm.server import RpcServer
 from gostore.core.errors import GoStoreError
 from gostore.experiments.simulation import run_seed
-from gostore.services.cls import history
-from gostore.services.cls import service as cls_service
-from gostore.services.cls.arrival import FirstStartResult
+from gostore.services.membership import persistence
+from gostore.services.membership import service as cls_service
+from gostore.services.membership.first_start import FirstStartResult
 from gostore.sim import SimCluster, copies, simulate
 
 KEYS = [f"k{number}" for number in range(6)]
@@ -134,7 +134,7 @@ def _told(run: Callable[[Any], list[str]], scenario: Any) -> list[str]:
 
 
 def replicas_go_by_the_names_of_their_nodes() -> Any:
-    return patch.object(history, "MARKED", "")
+    return patch.object(persistence, "MARKED", "")
 
 
 def an_empty_disk_founds_a_cluster() -> Any:

@@ -16,9 +16,9 @@ import pytest
 
 from gostore.client.status import wait_conditions
 from gostore.core.errors import Timeout
-from gostore.services.cls import swim
-from gostore.services.cls.detection import DetectorDriver
 from gostore.services.db.raft import RaftReplication
+from gostore.services.membership import swim
+from gostore.services.membership.detector_driver import DetectorDriver
 from gostore.sim import simulate
 from tests.support.seeds import a_third_of
 

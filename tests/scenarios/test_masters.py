@@ -18,8 +18,7 @@ from __future__ import annotations
 
 from gostore.cluster import NodeState, RingCache, RingSpec, View, initial_shard_members
 from gostore.core.address import Address
-from gostore.services.cls.machine import MembershipMachine, pack
-from gostore.services.cls.masters import (
+from gostore.services.membership.decision_rules import (
     DeathReport,
     DepartureRequest,
     JoinRequest,
@@ -29,6 +28,7 @@ from gostore.services.cls.masters import (
     changes_of,
     next_group,
 )
+from gostore.services.membership.state_machine import MembershipMachine, pack
 
 RINGS = {"global": RingSpec(3, 8), "masters": RingSpec(3, 8)}
 EXPECT_TIMEOUT_S = 10.0

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from gostore.core.address import Address
 
 if TYPE_CHECKING:
-    from gostore.services.cls import MembershipService
+    from gostore.services.membership import MembershipService
     from gostore.sim.world import World
 
 PORT = 7000

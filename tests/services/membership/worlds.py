@@ -7,7 +7,7 @@ from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus import PROFILES
 from gostore.consensus.groups import Groups
-from gostore.services.cls import MembershipService, next_incarnation
+from gostore.services.membership import MembershipService, next_incarnation
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal
 from tests.support.addresses import OfService

@@ -1,6 +1,6 @@
 """The state shared within a node's membership service: its view, failure detector and replica of the masters' group.
 
-:class:`~gostore.services.cls.service.MembershipService` creates this object and installs new views in it. The
+:class:`~gostore.services.membership.service.MembershipService` creates this object and installs new views in it. The
 detector's driver, the leader's loop and the join procedure receive it, along with the callbacks they need, instead of
 the whole service.
 """
@@ -17,11 +17,11 @@ from gostore.config import NodeConfig
 from gostore.consensus.groups import Groups
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
-from gostore.services.cls import masters, swim
-from gostore.services.cls.history import read_disk_id
-from gostore.services.cls.machine import Committed, MembershipMachine
-from gostore.services.cls.masters import JoinRequest, NodeEvent
-from gostore.services.cls.swim import Swim
+from gostore.services.membership import decision_rules, swim
+from gostore.services.membership.decision_rules import JoinRequest, NodeEvent
+from gostore.services.membership.persistence import read_disk_id
+from gostore.services.membership.state_machine import Committed, MembershipMachine
+from gostore.services.membership.swim import Swim
 
 MASTERS_GROUP: Final = 1 << 16
 """The id of the masters' Raft group in the node's write-ahead log. It is lower than the ids of the shards' groups."""
@@ -144,7 +144,7 @@ class MembershipState:
     def next_group(self) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
         """Return the next (voters, learners) that the leader should give the masters' group, or ``None`` to keep it."""
         configuration = self.group.configuration
-        return masters.next_group(self.committed, configuration.voters, configuration.learners, self.suspected())
+        return decision_rules.next_group(self.committed, configuration.voters, configuration.learners, self.suspected())
 
     # Other members
 

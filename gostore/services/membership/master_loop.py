@@ -1,7 +1,7 @@
 """The master's control loop: batches membership requests, confirms failures, and commits the resulting events.
 
-:mod:`gostore.services.cls.masters` makes the decisions. The loop runs on every node, but is idle except on the leader
-of the masters' Raft group.
+:mod:`gostore.services.membership.decision_rules` makes the decisions. The loop runs on every node, but is idle except
+on the leader of the masters' Raft group.
 """
 
 from __future__ import annotations
@@ -13,9 +13,16 @@ from typing import Any, Final
 from gostore.cluster import GLOBAL_RING, View, initial_shard_members
 from gostore.comm import Call
 from gostore.core.errors import GoStoreError, NotOwner, Unavailable
-from gostore.services.cls import machine
-from gostore.services.cls.masters import DeathReport, Master, MembershipPlan, ReplicaCountRequest, Request, is_complete
-from gostore.services.cls.state import MembershipState
+from gostore.services.membership import state_machine
+from gostore.services.membership.decision_rules import (
+    DeathReport,
+    Master,
+    MembershipPlan,
+    ReplicaCountRequest,
+    Request,
+    is_complete,
+)
+from gostore.services.membership.node_state import MembershipState
 
 REQUESTS_MAX: Final = 4096
 """The maximum membership requests waiting for the next event. Further requests fail as unavailable."""
@@ -162,7 +169,9 @@ class MasterLoop:
             plan = self._plan([*own, *deaths, *(request for request, _ in batch)])
             if plan.event is not None:
                 try:
-                    applied = await state.group.propose(machine.pack(plan.event), state.now_s() + COMMIT_TIMEOUT_S)
+                    applied = await state.group.propose(
+                        state_machine.pack(plan.event), state.now_s() + COMMIT_TIMEOUT_S
+                    )
                 except GoStoreError as error:
                     _settle(batch, [error] * len(batch), 0)
                     raise

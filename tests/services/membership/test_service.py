@@ -22,7 +22,7 @@ from gostore.core.errors import (
 from gostore.core.events import Event
 from gostore.core.link_fault import LinkFault
 from gostore.core.policy_slots import PolicySource
-from gostore.services.cls import JoinTimeouts, masters
+from gostore.services.membership import JoinTimeouts, decision_rules
 from tests.support.policies import REVERSED
 
 from .conftest import WAIT_S, is_master
@@ -152,7 +152,7 @@ def test_the_whole_cluster_restarts(run: Run) -> None:
 
 def test_a_leader_that_cannot_let_itself_in_waits_before_it_tries_again(run: Run, monkeypatch: Any) -> None:
     """Without a pause nothing else would run in the node, its own end included."""
-    join, turns = masters._join, 0
+    join, turns = decision_rules._join, 0
     tried: list[int] = []
 
     def refuse(draft: Any, request: Any) -> None:
@@ -165,7 +165,7 @@ def test_a_leader_that_cannot_let_itself_in_waits_before_it_tries_again(run: Run
         nonlocal turns
         await nodes.launch(1)
         await nodes.kill_all()
-        monkeypatch.setattr(masters, "_join", refuse)
+        monkeypatch.setattr(decision_rules, "_join", refuse)
         starting = asyncio.ensure_future(nodes.add("n1", same_place=True))
         while len(tried) <= 3:
             await asyncio.sleep(0)
@@ -340,7 +340,7 @@ def test_of_two_the_master_leaves_and_the_other_leads(run: Run) -> None:
 
 def test_the_only_voter_does_not_leave_before_another_one_votes(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     """The exchange takes longer than a leaving node waits for it."""
-    monkeypatch.setattr("gostore.services.cls.service.HAND_OVER_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("gostore.services.membership.service.HAND_OVER_TIMEOUT_S", 0.1)
 
     async def scenario(nodes: Nodes) -> None:
         first, second = await nodes.launch(2)
@@ -419,7 +419,9 @@ def test_who_has_left_comes_back_with_an_empty_directory_only(
         await back.boot()
         nodes.running["n2"] = back
         await back.stop()
-        await back.start()  # above the incarnation that was here, as ``gostore.services.cls.arrival`` sees to
+        await (
+            back.start()
+        )  # above the incarnation that was here, as ``gostore.services.membership.first_start`` sees to
         await nodes.wait_online(["n1", "n2", "n3"])
         await nodes.wait_masters()
         member = back.view.members["n2"]

@@ -9,7 +9,7 @@ import msgpack
 
 from gostore.cluster.view import View
 from gostore.core.errors import Corrupt
-from gostore.services.cls.masters import NodeEvent, apply, fits
+from gostore.services.membership.decision_rules import NodeEvent, apply, fits
 
 Committed = Callable[[NodeEvent | None, View], None]
 """A callback for each committed view, with the event that produced it, or ``None`` if it came from a snapshot."""

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.services.cls.gossip import (
+from gostore.services.membership.gossip import (
     HELD_MAX,
     PATH_MAX,
     PROFILES,

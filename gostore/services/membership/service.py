@@ -1,13 +1,14 @@
 """The membership service: connects the pure cores, performs their effects, and reports view changes in order.
 
-It has four cores. :mod:`gostore.services.cls.swim` detects failures, :mod:`gostore.services.cls.masters` decides on
-changes, the masters' Raft group commits them, and :mod:`gostore.services.cls.gossip` spreads the committed events.
+It has four cores. :mod:`gostore.services.membership.swim` detects failures,
+:mod:`gostore.services.membership.decision_rules` decides on changes, the masters' Raft group commits them, and
+:mod:`gostore.services.membership.gossip` spreads the committed events.
 
 The view changes in only two ways, both atomic (without an ``await``): an event that continues it is applied, or a newer
 view is adopted as a whole. The event or view comes from the Raft group (on the masters) or from another member.
 Watchers are then called synchronously.
 
-The control loop of the group's leader is in :mod:`gostore.services.cls.leader`.
+The control loop of the group's leader is in :mod:`gostore.services.membership.master_loop`.
 """
 
 from __future__ import annotations
@@ -33,15 +34,15 @@ from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, NotOwner, PolicyError, Timeout, Unavailable
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
-from gostore.services.cls import gossip, masters, retirement, swim
-from gostore.services.cls.admission import JoinProcedure, JoinTimeouts, all_offline, plan_replacement
-from gostore.services.cls.detection import DetectorDriver
-from gostore.services.cls.gossip import Item
-from gostore.services.cls.history import MembershipLog
-from gostore.services.cls.leader import MasterLoop
-from gostore.services.cls.masters import DepartureRequest, JoinRequest, NodeEvent, PlacementRequest
-from gostore.services.cls.state import MembershipState
-from gostore.services.cls.waiters import Waiters
+from gostore.services.membership import decision_rules, decommission, gossip, swim
+from gostore.services.membership.decision_rules import DepartureRequest, JoinRequest, NodeEvent, PlacementRequest
+from gostore.services.membership.detector_driver import DetectorDriver
+from gostore.services.membership.gossip import Item
+from gostore.services.membership.join import JoinProcedure, JoinTimeouts, all_offline, plan_replacement
+from gostore.services.membership.master_loop import MasterLoop
+from gostore.services.membership.node_state import MembershipState
+from gostore.services.membership.persistence import MembershipLog
+from gostore.services.membership.waiters import Waiters
 from gostore.storage import Wal
 
 LEAVE_TIMEOUT_S: Final = 60.0
@@ -334,8 +335,10 @@ class MembershipService:
 
     @remote
     async def remove(self, call: Call, name: str) -> bool:
-        """Decommission a member and return whether it has left yet. See :mod:`gostore.services.cls.retirement`."""
-        return await retirement.retire(self._state, name, expel=self.expel, leave=self._retire)
+        """Decommission a member and return whether it has left yet. See
+        :mod:`gostore.services.membership.decommission`.
+        """
+        return await decommission.retire(self._state, name, expel=self.expel, leave=self._retire)
 
     @remote
     async def retire(self, call: Call, name: str, incarnation: int) -> int:
@@ -428,7 +431,7 @@ class MembershipService:
         """
         if view.epoch <= self.view.epoch:
             return
-        if event is None or not masters.fits(self.view, event):
+        if event is None or not decision_rules.fits(self.view, event):
             self.adopt(view, view.master or self.name)
         elif event.master == self.name:
             self._apply(event, (self.name,))
@@ -453,7 +456,7 @@ class MembershipService:
                     self.pull(source)
 
     def _apply(self, event: NodeEvent, path: Sequence[str]) -> None:
-        changes, view = masters.changes_of(self.view, event), masters.apply(self.view, event)
+        changes, view = decision_rules.changes_of(self.view, event), decision_rules.apply(self.view, event)
         self._history.append_event(event, view)
         self._install(view, changes, path)
         self._sync_soon()

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import Unavailable
-from gostore.services.cls import MembershipService
+from gostore.services.membership import MembershipService
 from gostore.sim.world import World
 from tests.support import seeds
 

@@ -1,8 +1,8 @@
 """Decommissions a member: moves its data to other nodes, removes it permanently and frees its name.
 
-The node that receives the request forwards it. A live member hands over its data itself (``MembershipService.leave``). This
-may take long, so the reply only reports whether the member has left yet, and the caller polls. For an offline member,
-the master declares that it has left; the other nodes have already replaced its replicas or now do so.
+The node that receives the request forwards it. A live member hands over its data itself (``MembershipService.leave``).
+This may take long, so the reply only reports whether the member has left yet, and the caller polls. For an offline
+member, the master declares that it has left; the other nodes have already replaced its replicas or now do so.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from gostore.cluster import NodeState
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable
-from gostore.services.cls.state import MembershipState
+from gostore.services.membership.node_state import MembershipState
 
 ANSWER_S: Final = 2.0
 """The timeout in seconds for a live member to reply to the request that it leave."""

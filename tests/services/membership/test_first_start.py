@@ -8,7 +8,7 @@ import random
 
 from gostore.config import ClsConfig, NodeConfig
 from gostore.env import Env, RealClock
-from gostore.services.cls.arrival import discover_cluster
+from gostore.services.membership.first_start import discover_cluster
 
 
 def test_a_founding_node_begins_above_the_incarnation_in_which_it_has_listened() -> None:

@@ -19,7 +19,7 @@ from gostore.core.errors import GoStoreError
 from gostore.core.events import Event
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env, real_env
-from gostore.services.cls import JoinTimeouts, MembershipService, next_incarnation
+from gostore.services.membership import JoinTimeouts, MembershipService, next_incarnation
 from gostore.storage import Wal
 from tests.support.addresses import OfService
 

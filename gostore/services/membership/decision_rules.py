@@ -26,7 +26,7 @@ its slot, and one that is offline for ``seat_timeout_s`` is replaced if another 
 of the Raft group follows the slots (:func:`next_group`): a new master is first a learner, then a voter.
 
 *Replication factor.* The view records the number of replicas. It changes to the setting ``ring.replicas`` as soon as
-all online members have the same value (:class:`gostore.services.cls.leader.MasterLoop`).
+all online members have the same value (:class:`gostore.services.membership.master_loop.MasterLoop`).
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from gostore.cluster import (
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Fenced, NotFound
 from gostore.core.policy_slots import PolicySource
-from gostore.services.cls.masters import (
+from gostore.services.membership.decision_rules import (
     DeathReport,
     DepartureRequest,
     JoinRequest,

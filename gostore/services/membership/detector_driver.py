@@ -9,12 +9,12 @@ from typing import Any, Final
 
 from gostore.cluster import Member, NodeState
 from gostore.core.errors import BadRequest
-from gostore.services.cls import gossip, swim
-from gostore.services.cls.gossip import Gossip, Item
-from gostore.services.cls.history import INCARNATIONS_LEFT_MIN, reserve_incarnations
-from gostore.services.cls.masters import NodeEvent
-from gostore.services.cls.state import MembershipState
-from gostore.services.cls.swim import Message, Rumour
+from gostore.services.membership import gossip, swim
+from gostore.services.membership.decision_rules import NodeEvent
+from gostore.services.membership.gossip import Gossip, Item
+from gostore.services.membership.node_state import MembershipState
+from gostore.services.membership.persistence import INCARNATIONS_LEFT_MIN, reserve_incarnations
+from gostore.services.membership.swim import Message, Rumour
 
 SOUGHT_MAX: Final = 64
 """The maximum offline members that the master pings per period. While there is no master, all nodes ping some.

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.services.cls.swim import (
+from gostore.services.membership.swim import (
     ALIVE,
     DEAD,
     PROFILES,

@@ -13,8 +13,8 @@ the contacts. If the whole cluster was stopped, no request succeeds until a quor
 elected a leader. The leader's first event readmits the leader itself; then it admits the others.
 
 *No saved view, but the cluster knows the name*: the node has lost its data directory, which
-:mod:`gostore.services.cls.arrival` detected before the node used its name. The old member is removed permanently, and
-the node joins as a new member. It holds no data and no votes until its replicas are rebuilt.
+:mod:`gostore.services.membership.first_start` detected before the node used its name. The old member is removed
+permanently, and the node joins as a new member. It holds no data and no votes until its replicas are rebuilt.
 
 *A member that learns it was declared dead* (it was partitioned or suspended) increases its incarnation and rejoins.
 """
@@ -39,8 +39,8 @@ from gostore.core.errors import (
     Unavailable,
     Unreachable,
 )
-from gostore.services.cls.masters import DepartureRequest, JoinRequest
-from gostore.services.cls.state import MembershipState
+from gostore.services.membership.decision_rules import DepartureRequest, JoinRequest
+from gostore.services.membership.node_state import MembershipState
 
 ASKED_MAX: Final = 64
 """The maximum members contacted in one round of join requests: always the masters, then a random choice of others."""

@@ -4,7 +4,7 @@ import heapq
 import random
 from collections.abc import Callable
 
-from gostore.services.cls.swim import (
+from gostore.services.membership.swim import (
     PROFILES,
     Message,
     Send,

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.services.cls.swim import (
+from gostore.services.membership.swim import (
     ACK,
     ALIVE,
     DEAD,

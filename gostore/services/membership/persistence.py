@@ -17,7 +17,7 @@ from gostore.cluster.members import MARKED
 from gostore.cluster.view import RingCache, View
 from gostore.core.errors import Corrupt, Fenced, NotSupported, Unavailable
 from gostore.env import Env
-from gostore.services.cls.masters import NodeEvent, apply
+from gostore.services.membership.decision_rules import NodeEvent, apply
 from gostore.storage import Wal
 from gostore.storage.disk_errors import advise_after_disk_error
 

@@ -12,7 +12,8 @@ from gostore.core.address import Address
 from gostore.core.errors import Corrupt
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env, real_env
-from gostore.services.cls.history import (
+from gostore.services.membership.decision_rules import JoinRequest, Master, NodeEvent, PlacementRequest, apply
+from gostore.services.membership.persistence import (
     EVENTS_PER_SNAPSHOT,
     GROUP,
     INCARNATIONS_PER_LIFE,
@@ -21,7 +22,6 @@ from gostore.services.cls.history import (
     read_disk_id,
     reserve_incarnations,
 )
-from gostore.services.cls.masters import JoinRequest, Master, NodeEvent, PlacementRequest, apply
 from gostore.storage import Wal
 
 

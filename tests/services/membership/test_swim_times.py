@@ -5,7 +5,7 @@ from dataclasses import FrozenInstanceError, replace
 
 import pytest
 
-from gostore.services.cls.swim import (
+from gostore.services.membership.swim import (
     ACK,
     ALIVE,
     DEAD,

@@ -11,7 +11,7 @@ import pytest
 
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import Timeout, Unavailable
-from gostore.services.cls import MembershipService
+from gostore.services.membership import MembershipService
 from gostore.sim import SimCluster, simulate
 from tests.support import seeds
 
