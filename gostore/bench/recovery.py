@@ -24,8 +24,8 @@ from gostore.consensus.ready import HardState
 from gostore.core.address import Address
 from gostore.core.values import pack
 from gostore.env import real_env
-from gostore.services.db.machine import ShardMachine, pack_command, unpack_command
 from gostore.services.db.raft import GROUPS_FROM
+from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 from gostore.storage.wal import Wal
 
 KEYS: Final = 1_000

@@ -349,7 +349,7 @@ class Watch(SyncTwins):
         retry.
 
         A shard that has forgotten some dropped containers treats every unknown container as dropped, until a node looks
-        the container up; see :mod:`gostore.services.db.drops`.
+        the container up; see :mod:`gostore.services.db.dropped_containers`.
         """
         assert self._range is not None
         try:

@@ -53,7 +53,7 @@ from gostore.core.errors import ConfigError, GoStoreError, NotSupported
 from gostore.core.values import unpack
 from gostore.env import Env
 from gostore.recovery import fence
-from gostore.services.db.machine import Restorer, ShardMachine, unpack_command
+from gostore.services.db.state_machine import Restorer, ShardMachine, unpack_command
 from gostore.services.membership import decision_rules, persistence, state_machine
 from gostore.storage import Wal
 

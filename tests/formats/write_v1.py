@@ -32,7 +32,7 @@ from gostore.consensus.ready import HardState
 from gostore.core.address import Address
 from gostore.env import Env, real_env
 from gostore.recovery import fence
-from gostore.services.db.machine import ShardMachine, pack_command
+from gostore.services.db.state_machine import ShardMachine, pack_command
 from gostore.services.membership.decision_rules import NodeEvent, apply
 from gostore.services.membership.persistence import MembershipLog
 from gostore.services.membership.state_machine import pack as pack_event

@@ -45,7 +45,7 @@ from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.transaction import Transaction
 from gostore.experiments import simulation, workload
-from gostore.services.db import coordinator, machine, mvcc, transaction
+from gostore.services.db import coordinator, mvcc, state_machine, transaction_validation
 from gostore.services.db import service as db_service
 from gostore.services.fs.content import chunks
 from gostore.services.fs.maintenance import gc, repair
@@ -253,50 +253,54 @@ def reads_not_validated() -> Any:
 
 @bug("services.db.machine", "what a transaction has read is not validated (lost update)", profile("none"))
 def lost_update() -> Any:
-    original = transaction.find_validation_conflict
+    original = transaction_validation.find_validation_conflict
     return patch.object(
-        machine, "find_validation_conflict", lambda store, locks, reads, writes: original(store, locks, [], writes)
+        state_machine,
+        "find_validation_conflict",
+        lambda store, locks, reads, writes: original(store, locks, [], writes),
     )
 
 
 @bug("services.db.machine", "only what is also written is validated (write skew)", profile("none"), tune=in_a_hurry)
 def write_skew() -> Any:
-    original = transaction.find_validation_conflict
+    original = transaction_validation.find_validation_conflict
 
     def find_clash(store: Any, locks: Any, reads: Any, writes: Any) -> Any:
         kept = [r for r in reads if isinstance(r, RangeRead) or not writes or (r.container, r.key) in writes]
         return original(store, locks, kept, writes)
 
-    return patch.object(machine, "find_validation_conflict", find_clash)
+    return patch.object(state_machine, "find_validation_conflict", find_clash)
 
 
 @bug("services.db.transaction", "ranges are not validated (phantoms)", profile("none"))
 def phantoms() -> Any:
-    return patch.object(transaction, "_range_clash", lambda store, locks, read: None)
+    return patch.object(transaction_validation, "_range_clash", lambda store, locks, read: None)
 
 
 @bug("services.db.machine", "a request that is in the log twice is applied twice: no sessions", slow_turnover)
 def no_sessions() -> Any:
-    return patch.object(machine.ShardMachine, "_once", lambda self, request, execute, *args: execute(*args))
+    return patch.object(state_machine.ShardMachine, "_once", lambda self, request, execute, *args: execute(*args))
 
 
 @bug("services.db.machine", "a prepared transaction writes before the decision (dirty read)", profile("none"))
 def dirty_read() -> Any:
-    original = machine.ShardMachine._prepare
+    original = state_machine.ShardMachine._prepare
 
-    def prepare(self: machine.ShardMachine, name: str, coordinator: int, reads: Any, writes: Any, index: int) -> Any:
+    def prepare(
+        self: state_machine.ShardMachine, name: str, coordinator: int, reads: Any, writes: Any, index: int
+    ) -> Any:
         outcome = original(self, name, coordinator, reads, writes, index)
         if outcome[0] == "ok":
             for (container, key), packed in self.prepared[name].values.items():
                 self.store.write(container, key, packed, index)
         return outcome
 
-    return patch.object(machine.ShardMachine, "_prepare", prepare)
+    return patch.object(state_machine.ShardMachine, "_prepare", prepare)
 
 
 @bug("services.db.transaction", "the locks of a transaction across shards are never released", profile("none"))
 def locks_stay() -> Any:
-    return patch.object(transaction.LockTable, "release", lambda self, name: None)
+    return patch.object(transaction_validation.LockTable, "release", lambda self, name: None)
 
 
 @bug("services.db.coordinator", "a participant in doubt aborts without asking", slow_disks, tune=short_doubts)
@@ -322,12 +326,12 @@ def decision_forgotten() -> Any:
     profile("none"),
 )
 def half_a_commit() -> Any:
-    original = machine.ShardMachine._decide
+    original = state_machine.ShardMachine._decide
 
-    def decide(self: machine.ShardMachine, name: str, commit: bool, index: int) -> Any:
+    def decide(self: state_machine.ShardMachine, name: str, commit: bool, index: int) -> Any:
         return original(self, name, commit and name in self.coordinated, index)
 
-    return patch.object(machine.ShardMachine, "_decide", decide)
+    return patch.object(state_machine.ShardMachine, "_decide", decide)
 
 
 # db: replication and snapshots
@@ -335,19 +339,19 @@ def half_a_commit() -> Any:
 
 @bug("services.db.machine", "a snapshot holds the objects, but not the sessions", dense("kill"), seconds=6.0)
 def snapshot_without_sessions() -> Any:
-    original, digest = machine.ShardMachine.snapshot, machine.ShardMachine.digest
+    original, digest = state_machine.ShardMachine.snapshot, state_machine.ShardMachine.digest
 
-    def snapshot(self: machine.ShardMachine) -> Any:
+    def snapshot(self: state_machine.ShardMachine) -> Any:
         with patch.object(self, "_sessions", type(self._sessions)()):
             return original(self)
 
-    def whole(self: machine.ShardMachine) -> str:
-        with patch.object(machine.ShardMachine, "snapshot", original):
+    def whole(self: state_machine.ShardMachine) -> str:
+        with patch.object(state_machine.ShardMachine, "snapshot", original):
             return digest(self)
 
     return [
-        patch.object(machine.ShardMachine, "snapshot", snapshot),
-        patch.object(machine.ShardMachine, "digest", whole),
+        patch.object(state_machine.ShardMachine, "snapshot", snapshot),
+        patch.object(state_machine.ShardMachine, "digest", whole),
     ]
 
 

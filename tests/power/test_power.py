@@ -62,9 +62,9 @@ def test_a_patch_ends_with_its_run() -> None:
             pass
     with hunt.planted(BUGS["lost_update"]):
         assert hunt.BUGS["lost_update"].where == "services.db.machine"
-    from gostore.services.db import machine, transaction
+    from gostore.services.db import state_machine, transaction_validation
 
-    assert machine.find_validation_conflict is transaction.find_validation_conflict
+    assert state_machine.find_validation_conflict is transaction_validation.find_validation_conflict
 
 
 def test_the_page_of_a_soak_says_what_was_violated_and_what_happened() -> None:

@@ -22,7 +22,7 @@ from __future__ import annotations
 from gostore.core.errors import GoStoreError
 from gostore.core.keyvalue import PointRead, RangeRead, prefix_end
 from gostore.core.values import pack, unpack
-from gostore.services.db.machine import ShardMachine, pack_command, unpack_command
+from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 
 SIZE = 1 << 20
 CONTAINER = "c"

@@ -22,7 +22,7 @@ from gostore.core.auth import rest_token
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.keyvalue import RequestIds
 from gostore.experiments.judge import committed_twice
-from gostore.services.db import machine
+from gostore.services.db import state_machine
 from gostore.sim import SimCluster
 
 LATE: Final = "n3"
@@ -117,7 +117,7 @@ def wrong_after(
     ``forgotten``: the node goes on only when the time of the request is over, and no log knows its client any more.
     """
     with (
-        patch.object(machine, "SESSIONS_MAX", 4 if forgotten else machine.SESSIONS_MAX),
+        patch.object(state_machine, "SESSIONS_MAX", 4 if forgotten else state_machine.SESSIONS_MAX),
         gs.simulate(3, seed=seed, db={"shards": 4 if forgotten else 8}) as cluster,
     ):
         cluster.run(cluster.watch("fs", messages_a_s=-1.0))

@@ -2,7 +2,7 @@
 
 :mod:`gostore.services.db.service` has the remote functions, and :mod:`gostore.services.db.router` forwards requests to
 the leader of a shard. A shard (:mod:`gostore.services.db.shard`) is a state machine
-(:mod:`gostore.services.db.machine`) on top of a replicated log (:mod:`gostore.services.db.raft`).
+(:mod:`gostore.services.db.state_machine`) on top of a replicated log (:mod:`gostore.services.db.raft`).
 """
 
 from gostore.services.db.service import DbService

@@ -2,7 +2,7 @@
 
 The catalogue is itself a container, :data:`SYSTEM`. Each record maps a name to a *physical* name, which is never
 reused. Nodes cache these records without invalidation. A shard rejects requests for a dropped container, and the node
-then looks the name up again (see :mod:`gostore.services.db.drops`).
+then looks the name up again (see :mod:`gostore.services.db.dropped_containers`).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import KeyValue, PointRead, VersionedValue, Write
 from gostore.core.values import check_text
 from gostore.env import Env
-from gostore.services.db.drops import admit_in_shard, drop_in_shard, read_drops_version
+from gostore.services.db.dropped_containers import admit_in_shard, drop_in_shard, read_drops_version
 from gostore.services.db.router import RETRIED, Router
 from gostore.services.db.shard import display_name
 
@@ -360,7 +360,7 @@ class Catalogue:
     async def _admit(self, name: str) -> Container:
         """Make one attempt to admit a container in all shards. Raises ``Conflict`` after a concurrent drop.
 
-        :mod:`gostore.services.db.drops` explains admission and the order of these steps.
+        :mod:`gostore.services.db.dropped_containers` explains admission and the order of these steps.
         """
         shards, deadline_s = range(self._config.shards), self._router.deadline(None)
         drops = await self._router.each(shards, lambda shard: read_drops_version(self._router, shard, deadline_s))

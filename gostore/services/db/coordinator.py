@@ -30,8 +30,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import GoStoreError, Timeout, TooLarge, Unavailable
 from gostore.env import Env
-from gostore.services.db.machine import Outcome
 from gostore.services.db.replication import gather_tasks
+from gostore.services.db.state_machine import Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

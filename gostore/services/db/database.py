@@ -34,9 +34,9 @@ from gostore.core.ring_tokens import shard_of
 from gostore.core.values import check_path, check_text, pack
 from gostore.env import Env
 from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container
-from gostore.services.db.pages import merge_pages, rows_per_shard
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.router import RETRIED, Router
+from gostore.services.db.scan_pages import merge_pages, rows_per_shard
 from gostore.services.db.shard import unwrap_outcome
 
 T = TypeVar("T")

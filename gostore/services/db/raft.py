@@ -19,8 +19,8 @@ first online voter in the preference list starts an election immediately. Once a
 leader transfers leadership to the first owner on the ring, so that leaders are spread as evenly as keys.
 
 *Rebalancing.* The leader compares the group's configuration with the ring and moves one replica at a time
-(:mod:`gostore.services.db.moves`). A node moves only a few shards at once. A replica that is no longer a member deletes
-its copy. It learns of its removal from its own log or, if it was away, from the leader.
+(:mod:`gostore.services.db.rebalance`). A node moves only a few shards at once. A replica that is no longer a member
+deletes its copy. It learns of its removal from its own log or, if it was away, from the leader.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from gostore.cluster.view import View
 from gostore.comm import Call, Reply, current_call
 from gostore.consensus.ready import LEADER
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner
-from gostore.services.db.moves import Move, has_live_majority, next_move, plan
+from gostore.services.db.rebalance import Move, has_live_majority, next_move, plan
 from gostore.services.db.replication import Group, ShardStatus, declare
 
 GROUPS_FROM: Final = 1 << 17

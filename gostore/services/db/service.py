@@ -24,7 +24,7 @@ from gostore.services.db.catalogue import NAME, SYSTEM
 from gostore.services.db.database import LINEARIZABLE, Database, Wanted, describe_shard_mismatch
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
-from gostore.services.db.memory import MemoryMonitor, is_new_additive_write, refusal
+from gostore.services.db.memory_limit import MemoryMonitor, is_new_additive_write, refusal
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witnessed
 from gostore.services.db.replication import Replication, gather_tasks
 from gostore.services.db.router import RETRIED, Router, reply_deadline

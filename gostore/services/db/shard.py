@@ -30,7 +30,8 @@ from gostore.core.packing import pack
 from gostore.env import Env
 from gostore.services.db.backup import HOLD_S, Gate, Pins
 from gostore.services.db.coordinator import Coordinator
-from gostore.services.db.machine import (
+from gostore.services.db.replication import Group, Replication, ShardStatus, gather_tasks
+from gostore.services.db.state_machine import (
     VALUE_SIZE_MAX,
     Outcome,
     Restorer,
@@ -41,8 +42,7 @@ from gostore.services.db.machine import (
     pack_command,
     unpack_command,
 )
-from gostore.services.db.replication import Group, Replication, ShardStatus, gather_tasks
-from gostore.services.db.transaction import Place
+from gostore.services.db.transaction_validation import Place
 from gostore.services.db.values import read_packed
 from gostore.services.db.watches import Watches
 from gostore.storage.wal import Wal

@@ -22,7 +22,7 @@ from gostore.core.keyvalue import (
     prefix_end,
 )
 from gostore.core.values import pack, unpack
-from gostore.services.db.machine import ShardMachine, pack_command, unpack_command
+from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 from gostore.services.db.values import read_packed
 
 

@@ -14,7 +14,7 @@ from gostore.core.values import pack
 from gostore.env import Env
 from gostore.services.db import coordinator
 from gostore.services.db.coordinator import TELLERS_MAX, Coordinator
-from gostore.services.db.machine import ShardMachine
+from gostore.services.db.state_machine import ShardMachine
 from gostore.sim.world import World
 
 from .bed import until

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import RequestId, RequestIds
 from gostore.core.values import pack
-from gostore.services.db import machine as machine_module
+from gostore.services.db import state_machine as machine_module
 from gostore.sim import simulate
 from tests.support.shards import SIZE, ShardLog
 

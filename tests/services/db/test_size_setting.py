@@ -9,7 +9,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import TooLarge
 from gostore.core.values import pack
-from gostore.services.db.machine import VALUE_SIZE_MAX, Restorer, ShardMachine
+from gostore.services.db.state_machine import VALUE_SIZE_MAX, Restorer, ShardMachine
 from gostore.sim import SimCluster
 
 KIB = 1024

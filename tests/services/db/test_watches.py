@@ -17,8 +17,8 @@ from gostore.core.keyvalue import Change
 from gostore.core.values import unpack
 from gostore.faults import Nemesis, draw
 from gostore.services.db import DbService, mvcc, watches
-from gostore.services.db.machine import ShardMachine, pack_command, unpack_command
 from gostore.services.db.raft import RaftReplication
+from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 from gostore.sim import SimCluster, simulate
 
 POLICIES = ("raft", "primary_backup")

@@ -19,7 +19,7 @@ This is *read repair*.
 *Total order.* A replica executes commands in timestamp order. When a command arrives late, the replica rolls back to an
 earlier checkpoint and executes everything after it again (the undo and redo of Terry et al., "Managing Update Conflicts
 in Bayou", SOSP 1995). So the last writer of each key wins, and replicas with the same commands have the same state.
-Their version vectors (:mod:`gostore.services.db.lessons.stamped`) show which commands they lack.
+Their version vectors (:mod:`gostore.services.db.lessons.timestamp_log`) show which commands they lack.
 
 *Anti-entropy.* About once per second, each replica compares version vectors with another, and each sends the commands
 that the other lacks. A replica that is new on the ring, or has restarted, first does this with all other online
@@ -57,7 +57,7 @@ from gostore.cluster.view import View
 from gostore.comm import Reply
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner, Timeout, TooLarge, Unavailable
 from gostore.core.hlc import HybridClock
-from gostore.services.db.lessons.stamped import (
+from gostore.services.db.lessons.timestamp_log import (
     TimestampedEntry,
     TimestampedLog,
     Vector,

@@ -17,7 +17,7 @@ from gostore.core.errors import ConfigError, GoStoreError, TooLarge, Unavailable
 from gostore.experiments.judge import converge
 from gostore.services.db.lessons import quorum
 from gostore.services.db.lessons.quorum import Quorum, tag_timestamp
-from gostore.services.db.lessons.stamped import TimestampedEntry
+from gostore.services.db.lessons.timestamp_log import TimestampedEntry
 from gostore.services.db.replication import Group
 from gostore.sim import SimCluster
 from tests.support.wal import MemoryWal

@@ -12,7 +12,7 @@ from gostore.cluster.members import Member, NodeState
 from gostore.cluster.view import RingSpec, View
 from gostore.consensus import Configuration
 from gostore.core.address import Address
-from gostore.services.db.moves import Move, has_live_majority, next_move, plan
+from gostore.services.db.rebalance import Move, has_live_majority, next_move, plan
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 

@@ -31,9 +31,9 @@ from __future__ import annotations
 
 from gostore.core.keyvalue import PointRead, VersionedValue
 from gostore.core.packing import pack
-from gostore.services.db.machine import ADMITTED, DROPS
 from gostore.services.db.router import Router
 from gostore.services.db.shard import unwrap_outcome
+from gostore.services.db.state_machine import ADMITTED, DROPS
 
 
 async def drop_in_shard(router: Router, shard: int, physical: str, deadline_s: float) -> None:

@@ -15,7 +15,7 @@ from gostore.core.errors import BadRequest, Conflict
 from gostore.core.keyvalue import PointRead, RangeRead, Read, RequestId, Write
 from gostore.core.transaction import Transaction, transact
 from gostore.services.db.mvcc import Store
-from gostore.services.db.transaction import LockTable, find_validation_conflict
+from gostore.services.db.transaction_validation import LockTable, find_validation_conflict
 
 KEYS = ["a", "b", "c/1", "c/2"]
 operations = st.one_of(

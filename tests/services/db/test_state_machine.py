@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from gostore.comm import wire
 from gostore.core.errors import Corrupt, NotSupported
 from gostore.core.values import pack
-from gostore.services.db import machine as machine_module
-from gostore.services.db.machine import VALUE_SIZE_MAX, Restorer, ShardMachine, pack_command, unpack_command
+from gostore.services.db import state_machine as machine_module
 from gostore.services.db.shard import _written, split_conflicting_commits
+from gostore.services.db.state_machine import VALUE_SIZE_MAX, Restorer, ShardMachine, pack_command, unpack_command
 from tests.support.shards import SIZE, ShardLog, restored
 
 

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gostore.core.errors import Corrupt
-from gostore.services.db.lessons import stamped
-from gostore.services.db.lessons.stamped import (
+from gostore.services.db.lessons import timestamp_log
+from gostore.services.db.lessons.timestamp_log import (
     TimestampedEntry,
     TimestampedLog,
     from_wire,
@@ -45,7 +45,7 @@ def give(log: TimestampedLog, other: TimestampedLog) -> None:
 def test_logs_that_exchange_become_equal(stamps: dict[str, list[int]], batch: int, rng: random.Random) -> None:
     """Stamps collide, entries are delivered in any order, some twice and some too early."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(stamped, "BATCH_ENTRIES_MAX", batch)
+        patch.setattr(timestamp_log, "BATCH_ENTRIES_MAX", batch)
         everything = entries_of(stamps)
         logs = [TimestampedLog() for _ in range(3)]
         for log in logs:
@@ -83,7 +83,7 @@ def test_an_entry_whose_predecessor_is_missing_is_not_taken() -> None:
 def test_a_large_entry_travels_alone() -> None:
     log = TimestampedLog()
     for number in (1, 2):
-        log.add(TimestampedEntry(number, "a", number, bytes(stamped.BATCH_SIZE_BYTES_MAX + 1)))
+        log.add(TimestampedEntry(number, "a", number, bytes(timestamp_log.BATCH_SIZE_BYTES_MAX + 1)))
     assert [entry.number for entry in log.lacking({})] == [1]
     assert [entry.number for entry in log.lacking({"a": 1})] == [2]
 

@@ -1,4 +1,4 @@
-"""Shards that have forgotten which containers were dropped; see ``gostore.services.db.drops``."""
+"""Shards that have forgotten which containers were dropped; see ``gostore.services.db.dropped_containers``."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from gostore.config import KIB
 from gostore.core.errors import BadRequest, Conflict, NotFound, TooLarge, Unavailable
 from gostore.core.keyvalue import PointRead, RequestId, Write
 from gostore.core.values import pack
-from gostore.services.db import machine as machine_module
+from gostore.services.db import state_machine as machine_module
 from gostore.services.db.catalogue import Catalogue, Container
-from gostore.services.db.machine import ADMITTED, DROPS, Outcome, Restorer, ShardMachine
+from gostore.services.db.state_machine import ADMITTED, DROPS, Outcome, Restorer, ShardMachine
 
 from .bed import POLICIES, Cluster, begin, play, put
 

@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import TooLarge
-from gostore.services.db.memory import GROWTH_BYTES_S, LOOK_S, LOOK_S_MAX, SPARE_BYTES_MIN, is_new_additive_write
+from gostore.services.db.memory_limit import GROWTH_BYTES_S, LOOK_S, LOOK_S_MAX, SPARE_BYTES_MIN, is_new_additive_write
 from gostore.sim import SimCluster
 
 MIB = 1024 * 1024

@@ -76,7 +76,7 @@ from gostore.core.errors import BadRequest, Corrupt, GoStoreError, NotSupported,
 from gostore.core.keyvalue import OPERATIONS, RangeRead, Read, path_from_wire, read_from_wire
 from gostore.core.values import unpack
 from gostore.services.db.mvcc import Row, Store
-from gostore.services.db.transaction import LockTable, Place, ValidationConflict, find_validation_conflict
+from gostore.services.db.transaction_validation import LockTable, Place, ValidationConflict, find_validation_conflict
 from gostore.services.db.values import EvaluationBudget, Step, evaluate, replace
 
 SESSIONS_MAX: Final = 1024
@@ -99,7 +99,7 @@ DROPS: Final = "drops"
 """The key of the object in :data:`ADMITTED` that every drop of a container writes.
 
 That container lists the containers that still exist, for shards that may have forgotten dropped ones. See
-:mod:`gostore.services.db.drops`.
+:mod:`gostore.services.db.dropped_containers`.
 """
 
 VALUE_SIZE_MAX: Final = (".settings", "value_size_bytes_max")
