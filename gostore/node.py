@@ -25,9 +25,9 @@ from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.recovery import fence
-from gostore.recovery.copies import refuse_copy
-from gostore.recovery.departure import format_rejoin_advice, mark_left, refuse_removed, set_aside
-from gostore.recovery.owner import refuse_other_owner
+from gostore.recovery.copy_detection import refuse_copy
+from gostore.recovery.data_dir_owner import refuse_other_owner
+from gostore.recovery.removed_marker import format_rejoin_advice, mark_left, refuse_removed, set_aside
 from gostore.services.admin import AdminService
 from gostore.services.db import DbService
 from gostore.services.fs import FsService

@@ -26,7 +26,7 @@ from gostore import cli, fence
 from gostore.cli import accessors, main
 from gostore.client import connect_at
 from gostore.core.errors import ConfigError
-from gostore.recovery.copies import refuse_copy
+from gostore.recovery.copy_detection import refuse_copy
 
 pytestmark = pytest.mark.processes
 COMMAND = [sys.executable, "-m", "gostore.cli"]

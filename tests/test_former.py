@@ -17,8 +17,8 @@ import gostore as gs
 from gostore.config import StorageConfig
 from gostore.consensus.messages import COMMAND, CONFIGURATION, Point
 from gostore.core.errors import ConfigError, Corrupt, NotSupported, Unavailable
-from gostore.recovery import former, offline
-from gostore.recovery.former import BEGIN, END, ENTRY, PIECE, PROMISE, TRUNCATE, LegacyShardLog, convert
+from gostore.recovery import migrate_primary_backup, quorum_loss
+from gostore.recovery.migrate_primary_backup import BEGIN, END, ENTRY, PIECE, PROMISE, TRUNCATE, LegacyShardLog, convert
 from gostore.services.db.service import FORMER_GROUPS, holds
 
 STORED = Path(__file__).parent / "formats" / "v1_2" / "cluster"
@@ -50,7 +50,7 @@ def test_a_node_that_is_started_alone_says_what_to_do(stored: Path, monkeypatch:
     async def nothing(*args: Any) -> int:
         return 0
 
-    monkeypatch.setattr(former, "convert", nothing)
+    monkeypatch.setattr(migrate_primary_backup, "convert", nothing)
     with pytest.raises(ConfigError, match=r"python -m gostore\.recovery\.former"), gs.launch(path=stored):
         pass
 
@@ -61,12 +61,12 @@ def test_an_interrupted_conversion_is_done_again(stored: Path, monkeypatch: pyte
 
     def content(root: Path) -> dict[str, Any]:
         async def read() -> dict[str, Any]:
-            async with offline.open_stopped_nodes(places(root), StorageConfig()) as (_, wals):
+            async with quorum_loss.open_stopped_nodes(places(root), StorageConfig()) as (_, wals):
                 assert not any(holds(wal, group) for wal in wals.values() for group in FORMER_GROUPS)
                 found = {}
                 for name, wal in wals.items():
                     for shard in range(2):
-                        journal = former.ReplicaJournal(wal, former.GROUPS_FROM + shard)
+                        journal = migrate_primary_backup.ReplicaJournal(wal, migrate_primary_backup.GROUPS_FROM + shard)
                         state = journal.take_state()
                         found[f"{name} {shard}"] = (journal.start, state, list(journal.standing()), journal.hard)
                 return found
@@ -76,11 +76,11 @@ def test_an_interrupted_conversion_is_done_again(stored: Path, monkeypatch: pyte
     whole = Path(shutil.copytree(stored, stored.parent / "whole"))
     assert asyncio.run(convert(places(whole), StorageConfig())) == 2
     expected = content(whole)
-    sync = former.Wal.sync
+    sync = migrate_primary_backup.Wal.sync
     for last in range(100):
         left = last
 
-        async def interrupted(wal: former.Wal) -> None:
+        async def interrupted(wal: migrate_primary_backup.Wal) -> None:
             nonlocal left
             if left == 0:
                 raise Unavailable("stopped here")
@@ -89,7 +89,7 @@ def test_an_interrupted_conversion_is_done_again(stored: Path, monkeypatch: pyte
 
         root = Path(shutil.copytree(stored, stored.parent / f"cut {last}"))
         with monkeypatch.context() as patch:
-            patch.setattr(former.Wal, "sync", interrupted)
+            patch.setattr(migrate_primary_backup.Wal, "sync", interrupted)
             try:
                 asyncio.run(convert(places(root), StorageConfig()))
             except Unavailable:

@@ -22,7 +22,7 @@ from gostore.consensus.ready import HardState
 from gostore.core.errors import BadRequest, ConfigError, Corrupt, GoStoreError, NotSupported
 from gostore.env import Env
 from gostore.recovery import fence
-from gostore.recovery import offline as recover
+from gostore.recovery import quorum_loss as recover
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.membership.node_state import MASTERS_GROUP
 from gostore.sim.cluster import SimCluster

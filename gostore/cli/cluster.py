@@ -255,7 +255,7 @@ def recover(at: Path, nodes: tuple[str, ...], lost: tuple[str, ...], unsafe: boo
 @command
 def remove(name: str, at: str, accept_lost_files: bool) -> None:
     """Remove a node permanently. Its data first move to the other nodes, and its name can then be reused."""
-    from gostore.recovery.departure import mark_left
+    from gostore.recovery.removed_marker import mark_left
 
     async def retire(cluster: Any) -> None:
         member = (await cluster.admin.members()).get(name)

@@ -2,8 +2,8 @@
 
 A copy contains everything by which nodes recognize each other: names, secret and addresses. If it ran at the same time
 as the cluster it was copied from, the two sets of nodes would mistake each other for peers. ``cluster.json`` therefore
-records the identity of the directory in which it was written (:mod:`gostore.recovery.copies`). A copy gets a new
-secret, so that neither cluster accepts the other's messages.
+records the identity of the directory in which it was written (:mod:`gostore.recovery.copy_detection`). A copy gets a
+new secret, so that neither cluster accepts the other's messages.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Any
 
 from gostore.core.errors import ConfigError
 from gostore.recovery import fence
-from gostore.recovery.copies import adopt, is_copy
+from gostore.recovery.copy_detection import adopt, is_copy
 
 _log = logging.getLogger("gostore.launch")
 

@@ -4,7 +4,7 @@
 
     <path>/cluster.json   see gostore.client.cluster_file
     <path>/lock           locked while the cluster runs
-    <path>/anchor         a marker file that detects copies of the directory (gostore.recovery.copies)
+    <path>/anchor         a marker file that detects copies of the directory (gostore.recovery.copy_detection)
     <path>/zygote.log     the zygote's output
     <path>/<node>/        the data of one node, and its node.log
 """
@@ -21,7 +21,7 @@ from typing import Any
 
 from gostore.core.errors import ConfigError
 from gostore.launch.spawn import NODE_ENTRY, explain_fork_error, start_zygote
-from gostore.recovery.departure import has_left
+from gostore.recovery.removed_marker import has_left
 from gostore.system.private_dirs import check_owner, make_private
 
 RECORD = "cluster.json"

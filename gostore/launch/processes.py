@@ -32,8 +32,8 @@ from gostore.launch.control import ZygoteClient, tail
 from gostore.launch.copies import choose_secret
 from gostore.launch.faults import ProcessFaults
 from gostore.launch.place import FILES, RECORD, ClusterDirectory, members_in
-from gostore.recovery.copies import read_anchor_identity
-from gostore.recovery.departure import has_left
+from gostore.recovery.copy_detection import read_anchor_identity
+from gostore.recovery.removed_marker import has_left
 from gostore.testbed import Cluster, Testbed
 from gostore.testbed.policies import checked_policies
 from gostore.testbed.transport import send_link_faults
@@ -231,7 +231,7 @@ class ProcessClusterBase(Cluster):
 
     async def _convert_former(self) -> None:
         """Migrate ``primary_backup`` data from the format of earlier releases."""
-        from gostore.recovery.former import convert
+        from gostore.recovery.migrate_primary_backup import convert
 
         await convert(
             {name: self._place.root / name for name in self._processes},

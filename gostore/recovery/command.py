@@ -15,8 +15,8 @@ from gostore.client.cluster_location import CLUSTER_VARIABLE, SECRET_VARIABLE, h
 from gostore.client.connection import Connection, client_env
 from gostore.config import StorageConfig
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
-from gostore.recovery import fence, offline
-from gostore.recovery.copies import adopt
+from gostore.recovery import fence, quorum_loss
+from gostore.recovery.copy_detection import adopt
 
 ALIVE_TIMEOUT_S: Final = 2.0
 """Seconds to wait for a reply from a node that was declared lost. If it replies, the recovery is refused."""
@@ -37,7 +37,7 @@ def run(
     the directory ``at`` are used.
 
     Unless ``unsafe`` is set, this only reports the plan and then raises ``BadRequest``. It also raises the errors of
-    :mod:`gostore.recovery.offline`.
+    :mod:`gostore.recovery.quorum_loss`.
     """
     record = None if nodes else read_record(at)
     if record is not None:
@@ -58,8 +58,8 @@ def run(
             raise ConfigError(f"{path}: holds no data of a node; if {name} is permanently lost, pass --lost {name}")
 
     async def recover() -> dict[str, Any]:
-        async with offline.open_stopped_nodes(nodes, storage) as (envs, wals):
-            plan = await offline.examine(envs, wals, tuple(dict.fromkeys(lost)), cluster=cluster, secret=secret)
+        async with quorum_loss.open_stopped_nodes(nodes, storage) as (envs, wals):
+            plan = await quorum_loss.examine(envs, wals, tuple(dict.fromkeys(lost)), cluster=cluster, secret=secret)
             await _refuse_the_living(plan, cluster, secret)
             _tell(plan, say)
             if not unsafe:
@@ -68,7 +68,7 @@ def run(
                     "loss of data, pass --unsafe-accept-lost-writes"
                 )
             return {
-                "recovery": await offline.perform(plan, envs, wals, accept_empty_shards=accept_empty_shards),
+                "recovery": await quorum_loss.perform(plan, envs, wals, accept_empty_shards=accept_empty_shards),
                 "survivors": list(plan.survivors),
                 "lost": list(plan.lost),
                 "repaired": [repair.name for repair in plan.repairs],
@@ -99,7 +99,7 @@ def run(
     return summary
 
 
-async def _refuse_the_living(plan: offline.Plan, cluster: str, secret: str) -> None:
+async def _refuse_the_living(plan: quorum_loss.Plan, cluster: str, secret: str) -> None:
     """Raise ``BadRequest`` if a node that was declared lost still replies to a status request."""
     addresses = {name: plan.view.members[name].address for name in plan.lost}
     host = host_for(list(addresses.values()))
@@ -116,7 +116,7 @@ async def _refuse_the_living(plan: offline.Plan, cluster: str, secret: str) -> N
         await connection.close()
 
 
-def _tell(plan: offline.Plan, say: Callable[[str], None]) -> None:
+def _tell(plan: quorum_loss.Plan, say: Callable[[str], None]) -> None:
     say("UNSAFE RECOVERY. Acknowledged writes that no surviving node has will be lost.")
     say(f"surviving: {', '.join(plan.survivors)}; permanently lost: {', '.join(plan.lost) or 'none'}")
     for repair in plan.repairs:

@@ -1,9 +1,9 @@
 """Fencing after a quorum-loss recovery: isolates the nodes that took part in the recovery from those that did not.
 
-After an unsafe recovery (:mod:`gostore.recovery.offline`), a single replica decides for a group in place of a majority.
-If the lost nodes returned with their logs and votes, they could form a majority without it, which would give two
-leaders and two histories (split brain). The recovery therefore creates a *new cluster secret*, so that neither side can
-read the other's packets.
+After an unsafe recovery (:mod:`gostore.recovery.quorum_loss`), a single replica decides for a group in place of a
+majority. If the lost nodes returned with their logs and votes, they could form a majority without it, which would give
+two leaders and two histories (split brain). The recovery therefore creates a *new cluster secret*, so that neither side
+can read the other's packets.
 
 An old data directory cannot start with the new secret either. The secret contains the ID of its recovery, and a used
 data directory must have the same ID in its file ``recovered``. A new node, whose directory is empty, takes the ID from

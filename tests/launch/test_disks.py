@@ -13,7 +13,7 @@ from gostore.cli import main
 from gostore.client.cluster_file import read_record
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import ConfigError
-from gostore.recovery.copies import refuse_copy
+from gostore.recovery.copy_detection import refuse_copy
 
 
 def made(path: Path) -> None:

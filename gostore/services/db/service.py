@@ -51,7 +51,9 @@ LOGS_FROM: Final = {"raft": GROUPS_FROM, "primary_backup": GROUPS_FROM, "quorum"
 """For each replication policy, the group id of its first shard in the node's write-ahead log."""
 
 FORMER_GROUPS: Final = range(1, 1025)
-"""The log group ids that earlier releases used for ``primary_backup`` shards; see :mod:`gostore.recovery.former`."""
+"""The log group ids that earlier releases used for ``primary_backup`` shards; see
+:mod:`gostore.recovery.migrate_primary_backup`.
+"""
 
 
 class Cluster(Protocol):
@@ -137,7 +139,7 @@ class DbService:
         if legacy and configured == "primary_backup":
             raise ConfigError(
                 f"the data of {self._env.name} were written by primary_backup of an earlier release: stop all nodes, "
-                "run `python -m gostore.recovery.former NAME=DATA_DIR ...` with the directories of all, and start again"
+                "run `python -m gostore.recovery.migrate_primary_backup NAME=DATA_DIR ...` with the directories of all, and start again"
             )
         written_by = "primary_backup" if legacy else None
         for name, first in LOGS_FROM.items():

@@ -22,7 +22,7 @@ from gostore.client.transfer.local_files import (
     set_aside,
 )
 from gostore.core.errors import BadRequest
-from gostore.recovery.copies import refuse_copy
+from gostore.recovery.copy_detection import refuse_copy
 
 OLD_CLUSTER = Path(__file__).parents[2] / "formats" / "v1" / "cluster"
 

@@ -42,7 +42,7 @@ from gostore.consensus.ready import HardState
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.env import Env, real_env
 from gostore.recovery import fence
-from gostore.recovery.owner import other_owner
+from gostore.recovery.data_dir_owner import other_owner
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.db.service import FORMER_GROUPS, LOGS_FROM, holds
 from gostore.services.membership import decision_rules
@@ -243,7 +243,9 @@ def _refuse_other_policies(wals: Mapping[str, Wal], shards: int) -> None:
     advice = "which has no majorities to lose: bring the lost nodes back, or restore a backup into a new cluster"
     for name, wal in wals.items():
         if any(holds(wal, group) for group in FORMER_GROUPS):
-            raise NotSupported(f"{name} has data of an earlier release: convert them first (gostore.recovery.former)")
+            raise NotSupported(
+                f"{name} has data of an earlier release: convert them first (gostore.recovery.migrate_primary_backup)"
+            )
         for policy, first in LOGS_FROM.items():
             if first != GROUPS_FROM and any(wal.last_index(first + shard) for shard in range(shards)):
                 raise NotSupported(f"{name} has db.replication = {policy!r}, {advice}")

@@ -13,7 +13,7 @@ from gostore.cluster import Member, NodeState, RingSpec, View
 from gostore.core.address import Address
 from gostore.core.errors import ConfigError
 from gostore.env import Env, RealClock
-from gostore.recovery.owner import other_owner, refuse_other_owner
+from gostore.recovery.data_dir_owner import other_owner, refuse_other_owner
 from gostore.sim import SimCluster
 from gostore.sim.disk import SimDisk
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from gostore.core.errors import ConfigError
-from gostore.recovery.departure import has_left, mark_left, refuse_removed, set_aside
+from gostore.recovery.removed_marker import has_left, mark_left, refuse_removed, set_aside
 
 
 def test_a_node_whose_directory_is_lost_is_marked_as_well(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ needed one of these nodes.
 
 ``gs.launch`` and ``gostore up`` migrate automatically. For nodes that are started individually, run::
 
-    python -m gostore.recovery.former n1=DATA_DIR n2=DATA_DIR n3=DATA_DIR
+    python -m gostore.recovery.migrate_primary_backup n1=DATA_DIR n2=DATA_DIR n3=DATA_DIR
 
 A shard's legacy log has these records, in the order in which they were written: ``ENTRY`` (index, kind, payload),
 ``TRUNCATE`` (discards all entries from an index onwards), ``PROMISE`` (ignored here), and ``BEGIN``, ``PIECE`` and
@@ -37,7 +37,7 @@ from gostore.consensus.pieces import fragments
 from gostore.consensus.ready import HardState
 from gostore.core.errors import ConfigError, Corrupt, NotSupported
 from gostore.env import Env
-from gostore.recovery.offline import open_stopped_nodes
+from gostore.recovery.quorum_loss import open_stopped_nodes
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.db.service import FORMER_GROUPS, holds
 from gostore.services.membership.persistence import read_disk_id

@@ -11,7 +11,7 @@ from __future__ import annotations
 from gostore.cluster import Member, NodeState, View
 from gostore.core.errors import ConfigError
 from gostore.env import Env
-from gostore.recovery.departure import LEFT
+from gostore.recovery.removed_marker import LEFT
 from gostore.services.membership.persistence import read_disk_id
 
 
