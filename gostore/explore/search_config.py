@@ -14,7 +14,7 @@ from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.explore.model.user_objects import NODES_MAX, HiddenStateFound
 from gostore.explore.start_state import earlier_requests, summarize_initial_history
 from gostore.protocol import prepare, programs
-from gostore.protocol.program import Runnable
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.values import pack, unpack
 
 if TYPE_CHECKING:

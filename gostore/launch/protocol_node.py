@@ -32,7 +32,7 @@ from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of
 from gostore.protocol.channels import FifoChannelEndpoint
 from gostore.protocol.driver import SERVICE, Driver
-from gostore.protocol.store import begin_incarnation
+from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.values import embed_packed, unpack
 from gostore.recordings.noted import RecordingProtocol
 from gostore.recordings.notes import FOLDER, FileInputLog

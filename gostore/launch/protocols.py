@@ -25,8 +25,8 @@ from gostore.core.policy_slots import PolicySource
 from gostore.launch.place import ClusterDirectory
 from gostore.launch.processes import ProcessClusterBase
 from gostore.protocol import auxiliary_programs, prepare, programs
-from gostore.protocol.program import Runnable
-from gostore.protocol.store import LIFE
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.saved_value import LIFE
 from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.notes import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording

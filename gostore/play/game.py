@@ -19,7 +19,7 @@ from gostore.explore.model.transitions import Event, Outcome
 from gostore.explore.model.user_objects import HiddenStateFound
 from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
 from gostore.explore.search_config import Setup
-from gostore.protocol.texts import text_of as content_text
+from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import unpack
 
 NETWORKS: Final = {"lossy": "once", "fifo": "fifo"}

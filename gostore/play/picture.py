@@ -16,7 +16,7 @@ from gostore.explore.model.monitors import Delivered
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.start_state import history_before
 from gostore.play.game import Game, Position
-from gostore.protocol.texts import content_of
+from gostore.protocol.message_labels import content_of
 from gostore.protocol.values import short, unpack
 from gostore.testbed.protocols import Delivery
 from gostore.trace.export import TESTBED

@@ -28,8 +28,8 @@ from gostore.programs.lines import (
 )
 from gostore.programs.running import ProgramOutput, ProgramProcess
 from gostore.programs.threads import NEVER
+from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, CancelTimer, Core, Deliver, Failed, Flood, Note, Reply, SetTimer
-from gostore.protocol.program import StartArguments
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.step_limit import StepBudget
 from gostore.usercode.runtime.virtual_time import Clock

@@ -15,9 +15,9 @@ from gostore.core.policy_slots import PolicySource
 from gostore.programs.kept import SupervisorClient
 from gostore.programs.lines import SERVICES
 from gostore.programs.node import ProgramCore
+from gostore.protocol.class_loading import Program as ClassProgram
+from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Core
-from gostore.protocol.program import Program as ClassProgram
-from gostore.protocol.program import Runnable, StartArguments
 
 Word = str | os.PathLike[str]
 
@@ -70,7 +70,7 @@ def _absolute_path(word: str) -> str:
 
 @dataclass(frozen=True, eq=False)
 class Program:
-    """An external program that the nodes of a cluster run; see :class:`gostore.protocol.program.Runnable`.
+    """An external program that the nodes of a cluster run; see :class:`gostore.protocol.class_loading.Runnable`.
 
     ``first`` is the number in the name of the first node. If ``values`` is true, requests and replies carry plain
     values, as with a protocol class, instead of dictionaries of fields. ``place`` is the working directory of a single

@@ -25,9 +25,9 @@ from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.env import Env, real_env
 from gostore.programs.lines import SERVICES, is_client
 from gostore.protocol import prepare
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
-from gostore.protocol.program import Runnable
-from gostore.protocol.store import begin_incarnation
+from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.values import pack, unpack
 from gostore.usercode.runtime.virtual_time import Clock
 

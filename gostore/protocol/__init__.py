@@ -13,7 +13,7 @@ from gostore.core.errors import ConfigError
 
 if TYPE_CHECKING:
     from gostore.core.policy_slots import PolicySource
-    from gostore.protocol.program import Runnable
+    from gostore.protocol.class_loading import Runnable
 
 CHANNELS: Final = ("lossy", "fifo")
 """The supported kinds of channel: ``lossy`` sends datagrams; ``fifo`` is ordered and reliable while both nodes are up.
@@ -26,7 +26,7 @@ def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
     A protocol that is already prepared is returned unchanged. Raises :class:`PolicyError`, which shows the faulty line.
     """
     from gostore.core.policy_slots import PolicySource
-    from gostore.protocol.program import Program
+    from gostore.protocol.class_loading import Program
     from gostore.usercode.capture.from_object import policy_source
     from gostore.usercode.runtime.resource_limits import ResourceLimits
 

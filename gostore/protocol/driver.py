@@ -14,6 +14,8 @@ from typing import Any, Final, Protocol
 
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.message_labels import attributes_of, content_of, text_of
 from gostore.protocol.node import (
     Action,
     CancelTimer,
@@ -26,9 +28,7 @@ from gostore.protocol.node import (
     SetTimer,
     Write,
 )
-from gostore.protocol.program import Runnable
-from gostore.protocol.store import SavedValue
-from gostore.protocol.texts import attributes_of, content_of, text_of
+from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
 from gostore.usercode.runtime.resource_limits import lift

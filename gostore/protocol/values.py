@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import msgpack
 
-from gostore.protocol.peers import OtherNodes
+from gostore.protocol.peer_names import OtherNodes
 
 VALUE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum serialized size of one message, saved value, delivery or reply."""

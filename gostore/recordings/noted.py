@@ -28,9 +28,9 @@ from zlib import crc32
 
 from gostore.core.env_interfaces import Rng
 from gostore.core.policy_slots import PolicySource
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
-from gostore.protocol.program import Runnable
 from gostore.protocol.values import pack, unpack_foreign
 from gostore.recordings.chance import packed_state
 from gostore.recordings.notes import FileInputLog
@@ -95,7 +95,9 @@ class RecordingProtocol:
         saved: bytes | None,
         note: Callable[[str], None],
     ) -> Core:
-        """Create the wrapped protocol's core and start recording; see :class:`~gostore.protocol.program.Runnable`."""
+        """Create the wrapped protocol's core and start recording; see
+        :class:`~gostore.protocol.class_loading.Runnable`.
+        """
         notes = self._notes
         begin = functools.partial(self._program.core, name, peers, life=life, rng=rng, saved=saved, note=note)
         if not notes.active:

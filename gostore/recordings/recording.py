@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, Self
 
 from gostore.core.errors import BadRequest, ConfigError, Corrupt
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
-from gostore.protocol.texts import text_of
+from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.noted import COPY, DID, timer_of
 from gostore.recordings.notes import InputLogFile, entries_in

@@ -17,7 +17,7 @@ from gostore.lazy import lazy
 
 if TYPE_CHECKING:
     from gostore.core.policy_slots import PolicySource
-    from gostore.protocol.program import Runnable
+    from gostore.protocol.class_loading import Runnable
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
     from gostore.sim.net import NetConfig

@@ -17,10 +17,10 @@ from gostore.client.nodes import ProcessState
 from gostore.core.events import Events
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.env import Env
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
-from gostore.protocol.peers import names_except
-from gostore.protocol.program import Runnable
-from gostore.protocol.texts import LARGE_BYTES, content_of
+from gostore.protocol.message_labels import LARGE_BYTES, content_of
+from gostore.protocol.peer_names import names_except
 from gostore.protocol.values import unpack
 from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer

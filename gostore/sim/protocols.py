@@ -23,9 +23,9 @@ from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.schedule import Schedule, perform, read_schedule
 from gostore.lazy_views import load_view
 from gostore.protocol import auxiliary_programs, names_of, open_programs
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
-from gostore.protocol.program import Runnable
-from gostore.protocol.texts import attributes_of
+from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.noted import RecordingProtocol
 from gostore.recordings.recording import Recording

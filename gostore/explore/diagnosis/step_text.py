@@ -7,7 +7,7 @@ from typing import Final
 from gostore.explore.counterexample_token import text_of
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
-from gostore.protocol.texts import text_of as content_of
+from gostore.protocol.message_labels import text_of as content_of
 from gostore.protocol.values import short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
 

@@ -16,7 +16,7 @@ from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
 from gostore.lazy_views import load_view
 from gostore.protocol.driver import fields_received, fields_sent
-from gostore.protocol.texts import content_of
+from gostore.protocol.message_labels import content_of
 from gostore.protocol.values import short, unpack
 from gostore.trace.export import TESTBED
 

@@ -41,7 +41,7 @@ from gostore.explore.diagnosis.step_text import (
 from gostore.explore.model.global_state import Budget, GlobalState
 from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup
-from gostore.protocol.texts import text_of
+from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
 from gostore.viz.cluster.view_model import plural
 

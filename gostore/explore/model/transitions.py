@@ -30,10 +30,10 @@ from gostore.explore.model.user_objects import (
     LocalCallbacks,
     RemoteProgramHost,
 )
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
-from gostore.protocol.program import Runnable
-from gostore.protocol.store import SavedValue
+from gostore.protocol.saved_value import SavedValue
 
 if TYPE_CHECKING:
     from gostore.sim.world import SimNode

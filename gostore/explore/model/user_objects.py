@@ -17,9 +17,9 @@ from gostore.explore.model.fast_copy import FastCopier
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.explore.model.state_copy import Constants, UncomparableValue, attribute_at_fault, key_of
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Action, Core, Failed, Note, Write
-from gostore.protocol.program import Runnable
-from gostore.protocol.texts import attributes_of
 
 CLOCK: Final = ("me", "now")
 NAMES: Final = ("me", "names")

@@ -24,8 +24,8 @@ from gostore.explore.model.monitors import Delivered
 from gostore.explore.search.base import Invariant, evaluate_invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol import prepare, programs
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
-from gostore.protocol.program import Runnable
 from gostore.sim import simulate
 from gostore.sim.net import Host
 from gostore.sim.protocol_process import deliver

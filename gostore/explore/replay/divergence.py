@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.program import Runnable
+from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import Recording
 from gostore.system import interpreter
 

@@ -20,7 +20,7 @@ from gostore.explore.replay.turning_point import turning_point_of
 from gostore.explore.run import normalize_checks
 from gostore.explore.search.base import Invariant
 from gostore.protocol import auxiliary_programs, prepare, programs
-from gostore.protocol.program import Runnable
+from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
 
 

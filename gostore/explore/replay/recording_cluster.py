@@ -30,11 +30,11 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.explore.search.base import Invariant, evaluate_invariant
 from gostore.protocol import open_programs
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
+from gostore.protocol.message_labels import text_of
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
-from gostore.protocol.program import Runnable
-from gostore.protocol.store import SavedValue
-from gostore.protocol.texts import text_of
+from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.chance import restored_state
 from gostore.recordings.noted import (
@@ -103,7 +103,9 @@ class _ReplayProgram:
         self, name: str, peers: tuple[str, ...], *, life: int, rng: Any, clock: Callable[[], float],
         saved: bytes | None, note: Callable[[str], None],
     ) -> Core:  # fmt: skip
-        """Create a core from the recorded start or checkpoint; see :class:`~gostore.protocol.program.Runnable`."""
+        """Create a core from the recorded start or checkpoint; see
+        :class:`~gostore.protocol.class_loading.Runnable`.
+        """
         cluster = self._cluster()
         start_step = cluster.begun.get(name)
         if start_step is None:

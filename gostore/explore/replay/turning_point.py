@@ -19,8 +19,8 @@ from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
 from gostore.explore.run import normalize_checks
 from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup, setup
-from gostore.protocol.program import Runnable
-from gostore.protocol.texts import text_of
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
 from gostore.recordings.noted import BEGUN, MESSAGE, REQUEST, TIMER, timer_of
 from gostore.recordings.recording import RecordedStep

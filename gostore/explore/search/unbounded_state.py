@@ -12,7 +12,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from gostore.explore.model.global_state import Rules, ViolationFound
-from gostore.protocol.texts import text_of
+from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
 
 STEPS: Final = 600

@@ -30,8 +30,8 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.remote_search import RemoteCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
+from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, Core, Failed, Reply
-from gostore.protocol.program import StartArguments
 from gostore.protocol.values import pack, short
 from gostore.system import pipe_framing
 from gostore.system.procfs import processor_s, stat_of

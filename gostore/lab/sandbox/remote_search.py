@@ -15,9 +15,9 @@ from gostore.explore.model.fixed_random import FixedRandom
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.user_objects import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
+from gostore.protocol.class_loading import Program
+from gostore.protocol.message_labels import ATTRIBUTES_MAX
 from gostore.protocol.node import Action, Core
-from gostore.protocol.program import Program
-from gostore.protocol.texts import ATTRIBUTES_MAX
 from gostore.protocol.values import pack, short, unpack
 
 if TYPE_CHECKING:

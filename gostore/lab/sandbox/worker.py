@@ -29,8 +29,8 @@ from gostore.explore.model.fixed_random import FixedRandom
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of
 from gostore.lab.sandbox.set_codec import pack_with_sets, unpack_with_sets
+from gostore.protocol.class_loading import Program
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
-from gostore.protocol.program import Program
 from gostore.protocol.values import unpack
 from gostore.system import pipe_framing
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop

@@ -15,7 +15,7 @@ from gostore.comm.service_decorators import Redirect
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, Unavailable, Unreachable
 from gostore.env import Env
-from gostore.protocol.store import SavedValue
+from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import pack, unpack
 
 T = TypeVar("T")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.events import Event
-from gostore.protocol.texts import text_of_content
+from gostore.protocol.message_labels import text_of_content
 from gostore.viz.cluster.fault_labels import fault_words
 from gostore.viz.cluster.view_model import format_bytes, plural
 from gostore.viz.svg_colors import printable

@@ -9,7 +9,7 @@ import random
 import pytest
 
 import gostore as gs
-from gostore.protocol.peers import SHARED_FROM, OtherNodes, names_except
+from gostore.protocol.peer_names import SHARED_FROM, OtherNodes, names_except
 from gostore.protocol.values import pack, unpack
 
 NAMES = tuple(f"n{number}" for number in range(1, 8))

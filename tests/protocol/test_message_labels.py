@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from gostore.protocol.texts import CHARACTERS, content_of, text_of, text_of_content
+from gostore.protocol.message_labels import CHARACTERS, content_of, text_of, text_of_content
 from gostore.protocol.values import pack
 
 
