@@ -16,8 +16,8 @@ from collections.abc import Callable, Hashable
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final, Unpack
 
-from gostore.programs.kept import ProgramError
-from gostore.programs.lines import (
+from gostore.programs.idle_detection import NEVER
+from gostore.programs.messages import (
     SERVICES,
     InvalidLine,
     ProgramMessage,
@@ -26,8 +26,8 @@ from gostore.programs.lines import (
     pack_reply,
     read_line,
 )
-from gostore.programs.running import ProgramOutput, ProgramProcess
-from gostore.programs.threads import NEVER
+from gostore.programs.process import ProgramOutput, ProgramProcess
+from gostore.programs.supervisor_client import ProgramError
 from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, CancelTimer, Core, Deliver, Failed, Flood, Note, Reply, SetTimer
 from gostore.protocol.values import pack, short, unpack

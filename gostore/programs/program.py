@@ -12,9 +12,9 @@ from typing import Any, Final, Self, Unpack
 
 from gostore.core.errors import ConfigError
 from gostore.core.policy_slots import PolicySource
-from gostore.programs.kept import SupervisorClient
-from gostore.programs.lines import SERVICES
+from gostore.programs.messages import SERVICES
 from gostore.programs.node import ProgramCore
+from gostore.programs.supervisor_client import SupervisorClient
 from gostore.protocol.class_loading import Program as ClassProgram
 from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Core
@@ -107,7 +107,7 @@ class Program:
 
     def beside(self) -> dict[str, Any]:
         """Return the requested built-in services, by name, as protocols to run on additional nodes."""
-        from gostore.programs.services import CLASSES
+        from gostore.programs.maelstrom_services import CLASSES
         from gostore.protocol import prepare
 
         return {name: prepare(CLASSES[name]) for name in self.services}

@@ -23,7 +23,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.env import Env, real_env
-from gostore.programs.lines import SERVICES, is_client
+from gostore.programs.messages import SERVICES, is_client
 from gostore.protocol import prepare
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver

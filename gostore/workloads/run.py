@@ -17,10 +17,10 @@ from gostore.check.api import MultilineText
 from gostore.check.history import History, Outcome
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
-from gostore.programs.lines import SERVICES
+from gostore.programs.messages import SERVICES
 from gostore.programs.node import WRONG
+from gostore.programs.process import SILENCE_MS
 from gostore.programs.program import Program, program
-from gostore.programs.running import SILENCE_MS
 from gostore.sim import simulate
 from gostore.sim.errors import SimulationError
 from gostore.sim.links import Link

@@ -13,7 +13,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError, PolicyError, RequestFailed, Timeout, Unavailable
-from gostore.programs import running
+from gostore.programs import process
 
 NODE = [sys.executable, "-S", "-E", str(Path(__file__).parent / "nodes" / "node.py")]
 
@@ -107,7 +107,7 @@ def test_a_program_that_ends_is_reported_with_its_last_lines() -> None:
 
 
 def test_a_program_that_hangs_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(running, "WORK_S_MAX", 0.1)
+    monkeypatch.setattr(process, "WORK_S_MAX", 0.1)
     with gs.simulate(1, protocol=gs.program([*NODE, "hangs"])) as cluster:
         for _ in range(2):
             cluster.ask_sync("n1", "echo", {"echo": 1})
@@ -181,7 +181,7 @@ def test_a_program_that_may_not_be_watched_is_tested_all_the_same(monkeypatch: p
         raise PermissionError
 
     assert gs.workload("echo", NODE, nodes=1, seconds=1).figures["watched"]
-    monkeypatch.setattr("gostore.programs.threads.IdleDetector._waits", refused)
+    monkeypatch.setattr("gostore.programs.idle_detection.IdleDetector._waits", refused)
     result = gs.workload("echo", NODE, nodes=1, seconds=1)
     assert result, result
     assert not result.figures["watched"]

@@ -1,8 +1,8 @@
 """The supervisor process, which starts a cluster's external programs and kills them with all their descendants.
 
-The cluster's process sends commands over a socket (:mod:`gostore.programs.kept`). It receives the pipes of each
-program, so messages do not pass through the supervisor. When the socket closes for any reason, the supervisor kills
-every program and its children.
+The cluster's process sends commands over a socket (:mod:`gostore.programs.supervisor_client`). It receives the pipes of
+each program, so messages do not pass through the supervisor. When the socket closes for any reason, the supervisor
+kills every program and its children.
 """
 
 from __future__ import annotations

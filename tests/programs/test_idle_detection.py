@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from gostore.programs import threads
+from gostore.programs import idle_detection
 
-pytestmark = pytest.mark.skipif(not threads.AVAILABLE, reason="only Linux shows what threads do")
+pytestmark = pytest.mark.skipif(not idle_detection.AVAILABLE, reason="only Linux shows what threads do")
 
 WORKS_IN_A_THREAD = """
 import sys, threading
@@ -27,7 +27,7 @@ def test_who_waits_for_a_thread_that_it_has_just_begun_does_not_rest(monkeypatch
     """The thread begins after its program was asked how many it has, and before it is asked what they do."""
     with subprocess.Popen([sys.executable, "-c", WORKS_IN_A_THREAD], stdin=subprocess.PIPE) as program:
         assert program.stdin is not None
-        watched, tasks = threads.IdleDetector(program.pid), f"/proc/{program.pid}/task"
+        watched, tasks = idle_detection.IdleDetector(program.pid), f"/proc/{program.pid}/task"
 
         def rests() -> bool:
             look = watched.look()
@@ -45,7 +45,7 @@ def test_who_waits_for_a_thread_that_it_has_just_begun_does_not_rest(monkeypatch
         try:
             while not rests():
                 time.sleep(0.001)
-            monkeypatch.setattr(threads.os, "pread", begin)
+            monkeypatch.setattr(idle_detection.os, "pread", begin)
             assert not rests()
         finally:
             monkeypatch.undo()

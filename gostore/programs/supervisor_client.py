@@ -1,4 +1,4 @@
-"""The client of the supervisor process (:mod:`gostore.programs.keeper`) that runs a cluster's external programs."""
+"""The client of the supervisor process (:mod:`gostore.programs.supervisor`) that runs a cluster's external programs."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from gostore.core.errors import GoStoreError
-from gostore.programs.keeper import receive, send
-from gostore.programs.running import ProgramProcess
+from gostore.programs.process import ProgramProcess
+from gostore.programs.supervisor import receive, send
 from gostore.system.descriptors import connections_max
 from gostore.usercode.module_origin import on_first_import
 
@@ -90,7 +90,7 @@ class SupervisorClient:
             self._supervisor, other = socket.socketpair()
             with other:
                 process = subprocess.Popen(
-                    [sys.executable, "-P", "-m", "gostore.programs.keeper", str(other.fileno())],
+                    [sys.executable, "-P", "-m", "gostore.programs.supervisor", str(other.fileno())],
                     pass_fds=[other.fileno()], stdin=subprocess.DEVNULL, start_new_session=True,
                 )  # fmt: skip
         self._finalizer = weakref.finalize(self, _close, process, self._supervisor)

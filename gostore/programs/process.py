@@ -13,7 +13,15 @@ import sys
 import time
 from typing import Final, NamedTuple
 
-from gostore.programs.threads import AVAILABLE, BUSY, CLOCK, NEVER, IdleDetectionUnavailable, IdleDetector, ThreadStatus
+from gostore.programs.idle_detection import (
+    AVAILABLE,
+    BUSY,
+    CLOCK,
+    NEVER,
+    IdleDetectionUnavailable,
+    IdleDetector,
+    ThreadStatus,
+)
 from gostore.system.procfs import descendants, processor_s
 
 WORK_S_MAX: Final = 10.0
