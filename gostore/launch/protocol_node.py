@@ -34,8 +34,8 @@ from gostore.protocol.channels import FifoChannelEndpoint
 from gostore.protocol.driver import SERVICE, Driver
 from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.values import embed_packed, unpack
-from gostore.recordings.noted import RecordingProtocol
-from gostore.recordings.notes import FOLDER, FileInputLog
+from gostore.recordings.input_log import FOLDER, FileInputLog
+from gostore.recordings.recorder import RecordingProtocol
 from gostore.services.admin.control import ControlService
 from gostore.usercode.runtime.resource_limits import CALLBACK_CPU_S, data_bytes, node_bytes_max
 from gostore.usercode.runtime.virtual_time import Clock

@@ -28,7 +28,7 @@ from gostore.protocol import auxiliary_programs, prepare, programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.saved_value import LIFE
 from gostore.protocol.values import pack, unpack, unpack_embedded
-from gostore.recordings.notes import delete_input_logs, read_input_logs
+from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import check_number
 from gostore.testbed.protocols import ProtocolCluster, attributes_in, unwrap_reply

@@ -25,7 +25,7 @@ from gostore.play.picture import GameJournal
 from gostore.play.recorded import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.requests import ROUNDS, find_request_kinds, infer_check
 from gostore.protocol import prepare
-from gostore.recordings.noted import BEGUN
+from gostore.recordings.recorder import BEGUN
 from gostore.recordings.recording import Recording, as_recording
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.spacetime.model import SpaceTime

@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
-from gostore.recordings.noted import MESSAGE, REQUEST, key_of_timer
+from gostore.recordings.recorder import MESSAGE, REQUEST, key_of_timer
 from gostore.recordings.recording import RecordedRequest, RecordedStep, Recording
 
 

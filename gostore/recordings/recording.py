@@ -20,8 +20,8 @@ from gostore.core.errors import BadRequest, ConfigError, Corrupt
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
-from gostore.recordings.noted import COPY, DID, timer_of
-from gostore.recordings.notes import InputLogFile, entries_in
+from gostore.recordings.input_log import InputLogFile, entries_in
+from gostore.recordings.recorder import COPY, DID, timer_of
 
 MAGIC: Final = b"GSRECORD"
 FORMAT_VERSION: Final = 1
@@ -34,7 +34,7 @@ NOTES_BYTES_MAX: Final = 256 * 1024 * 1024
 class RecordedStep(NamedTuple):
     """One recorded input of a node, such as a message, a timer expiry or a client request.
 
-    ``kind`` is an entry kind from :mod:`gostore.recordings.noted`, and ``what`` holds the entry's remaining fields.
+    ``kind`` is an entry kind from :mod:`gostore.recordings.recorder`, and ``what`` holds the entry's remaining fields.
     ``did`` holds the checksum of the resulting actions and the values read from clocks, if there were any.
     """
 

@@ -27,9 +27,9 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.values import pack, unpack
-from gostore.recordings.noted import RecordingProtocol
+from gostore.recordings.memory_input_log import MemoryInputLog
+from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
-from gostore.recordings.remembered import MemoryInputLog
 from gostore.sim import guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.errors import BrokenInvariant

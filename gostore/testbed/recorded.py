@@ -10,7 +10,7 @@ from gostore.client.nodes import ProcessState
 from gostore.core.events import Event
 from gostore.core.policy_slots import PolicySource
 from gostore.protocol.values import pack, short
-from gostore.recordings.notes import InputLogFile
+from gostore.recordings.input_log import InputLogFile
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, Recording
 from gostore.trace.export import TESTBED
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 import gostore as gs
-from gostore.recordings import notes
-from gostore.recordings.noted import RecordingProtocol
+from gostore.recordings import input_log
+from gostore.recordings.recorder import RecordingProtocol
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.testbed.recorded import recording_of
 
@@ -65,10 +65,10 @@ async def write_run() -> None:
 
 
 def write_last_part(folder: Path) -> None:
-    notes.FILE_BYTES, notes.NODE_BYTES_MAX = 8_000, 8_000
+    input_log.FILE_BYTES, input_log.NODE_BYTES_MAX = 8_000, 8_000
 
     def noted(cluster: Any, place: Any, life: int) -> RecordingProtocol:
-        of_node = notes.FileInputLog(folder / notes.FOLDER / place.name, life)
+        of_node = input_log.FileInputLog(folder / input_log.FOLDER / place.name, life)
         return RecordingProtocol(place.program, of_node, lambda: cluster.sim.scheduler.now)
 
     SimProtocolCluster.noted = noted
@@ -76,7 +76,7 @@ def write_last_part(folder: Path) -> None:
         cluster.ask_sync("n1", "until", 500)
         sources = {name: program.source for name, program in cluster.programs().items()}
         found = recording_of(
-            cluster, notes.read_input_logs(folder), cluster.sim.now, sources, cluster.attributes_sync()
+            cluster, input_log.read_input_logs(folder), cluster.sim.now, sources, cluster.attributes_sync()
         )
         found.save(V1_3 / "last_part.gsrec")
 

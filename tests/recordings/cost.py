@@ -19,8 +19,8 @@ import psutil
 import gostore as gs
 from gostore.protocol import prepare
 from gostore.protocol.values import pack
-from gostore.recordings.noted import RecordingProtocol
-from gostore.recordings.notes import FileInputLog
+from gostore.recordings.input_log import FileInputLog
+from gostore.recordings.recorder import RecordingProtocol
 
 MESSAGES = 40_000
 TURNS = 60

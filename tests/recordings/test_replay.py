@@ -19,8 +19,8 @@ import gostore as gs
 from gostore.check.history import History
 from gostore.core.errors import BadRequest, ConfigError, Corrupt, NotSupported
 from gostore.protocol.values import pack
-from gostore.recordings import notes
-from gostore.recordings.noted import RecordingProtocol
+from gostore.recordings import input_log
+from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import MAGIC, Recording
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.testbed.recorded import recording_of
@@ -258,14 +258,14 @@ class Closed(Counting):
 @pytest.fixture
 def noting_on_disk(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """Simulated nodes take notes as real ones do, in small files."""
-    monkeypatch.setattr(notes, "FILE_BYTES", 20_000)
-    monkeypatch.setattr(notes, "NODE_BYTES_MAX", 60_000)
-    monkeypatch.setattr(notes, "FIRST_BYTES", 4096)
+    monkeypatch.setattr(input_log, "FILE_BYTES", 20_000)
+    monkeypatch.setattr(input_log, "NODE_BYTES_MAX", 60_000)
+    monkeypatch.setattr(input_log, "FIRST_BYTES", 4096)
 
     def noted(cluster: Any, place: Any, life: int) -> RecordingProtocol:
         return RecordingProtocol(
             place.program,
-            notes.FileInputLog(tmp_path / notes.FOLDER / place.name, life),
+            input_log.FileInputLog(tmp_path / input_log.FOLDER / place.name, life),
             lambda: cluster.sim.scheduler.now,
         )
 
@@ -286,7 +286,7 @@ def long_run(cls: type, root: Path) -> tuple[Any, Recording]:
         cluster.run(ask())
         attributes = cluster.attributes_sync()
         sources = {name: program.source for name, program in cluster.programs().items()}
-        return cluster, recording_of(cluster, notes.read_input_logs(root), cluster.sim.now, sources, attributes)
+        return cluster, recording_of(cluster, input_log.read_input_logs(root), cluster.sim.now, sources, attributes)
 
 
 def test_a_long_run_keeps_its_last_part(noting_on_disk: Path) -> None:

@@ -36,8 +36,9 @@ from gostore.protocol.message_labels import text_of
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack_foreign as unpack
-from gostore.recordings.chance import restored_state
-from gostore.recordings.noted import (
+from gostore.recordings.checkpoints import ModuleVariables, restore_app
+from gostore.recordings.memory_input_log import MemoryInputLog
+from gostore.recordings.recorder import (
     BEGUN,
     COPY,
     MESSAGE,
@@ -48,8 +49,7 @@ from gostore.recordings.noted import (
     timer_of,
 )
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, RecordedStep, Recording
-from gostore.recordings.remembered import MemoryInputLog
-from gostore.recordings.states import ModuleVariables, restore_app
+from gostore.recordings.rng_state import restored_state
 from gostore.sim.base import SimOptions
 from gostore.sim.loop import Processor
 from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord

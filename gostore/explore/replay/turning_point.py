@@ -22,7 +22,7 @@ from gostore.explore.search_config import Setup, setup
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
-from gostore.recordings.noted import BEGUN, MESSAGE, REQUEST, TIMER, timer_of
+from gostore.recordings.recorder import BEGUN, MESSAGE, REQUEST, TIMER, timer_of
 from gostore.recordings.recording import RecordedStep
 
 if TYPE_CHECKING:

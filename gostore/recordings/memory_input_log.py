@@ -8,15 +8,16 @@ from typing import Any, Final
 
 import msgpack
 
-from gostore.recordings.noted import BEGUN, DID, ENDED, MESSAGE, MET, REFUSED, REQUEST, SAVED, TIMER
-from gostore.recordings.notes import InputLogFile
+from gostore.recordings.input_log import InputLogFile
+from gostore.recordings.recorder import BEGUN, DID, ENDED, MESSAGE, MET, REFUSED, REQUEST, SAVED, TIMER
 
 _LENGTHS: Final = {BEGUN: 7, MESSAGE: 5, TIMER: 3, REQUEST: 6, SAVED: 2, MET: 3, REFUSED: 3, DID: 3, ENDED: 3}
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
 
 class MemoryInputLog:
-    """An in-memory input log for a simulated node, used in place of :class:`~gostore.recordings.notes.FileInputLog`.
+    """An in-memory input log for a simulated node, used in place of
+    :class:`~gostore.recordings.input_log.FileInputLog`.
 
     ``active`` enables recording. All entries share one flat list. One object per entry would be slow, because Python's
     garbage collector would scan them all, and a simulation adds one or two entries for each callback.

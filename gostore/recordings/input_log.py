@@ -2,7 +2,7 @@
 
 The files are memory-mapped, so appending an entry needs no system call, and the kernel keeps the data if the process
 dies. A header gives the size of the valid part of a file. Each entry is a msgpack array;
-:mod:`gostore.recordings.noted` defines its fields.
+:mod:`gostore.recordings.recorder` defines its fields.
 
 A node's log is bounded. When a file is full, the next one starts with a checkpoint of the node's state, from which the
 run can be replayed. The oldest files are deleted when the total size exceeds the limit.

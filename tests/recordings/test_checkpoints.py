@@ -11,7 +11,7 @@ import pytest
 from gostore.core.errors import Corrupt
 from gostore.protocol import prepare
 from gostore.protocol.node import Core
-from gostore.recordings.states import ModuleVariables, UncopyableState, checkpoint_app, restore_app
+from gostore.recordings.checkpoints import ModuleVariables, UncopyableState, checkpoint_app, restore_app
 
 
 class Holder:

@@ -32,13 +32,13 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
 from gostore.protocol.values import pack, unpack_foreign
-from gostore.recordings.chance import packed_state
-from gostore.recordings.notes import FileInputLog
-from gostore.recordings.states import ModuleVariables, UncopyableState, checkpoint_app
+from gostore.recordings.checkpoints import ModuleVariables, UncopyableState, checkpoint_app
+from gostore.recordings.input_log import FileInputLog
+from gostore.recordings.rng_state import packed_state
 from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
-    from gostore.recordings.remembered import MemoryInputLog
+    from gostore.recordings.memory_input_log import MemoryInputLog
 
 BEGUN: Final = 0
 MESSAGE: Final = 1

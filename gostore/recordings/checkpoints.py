@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from gostore.core.errors import Corrupt
 from gostore.protocol.node import Core, Me, Request
-from gostore.recordings.chance import packed_state, restored_state
+from gostore.recordings.rng_state import packed_state, restored_state
 
 VALUES_MAX: Final = 100_000
 """The maximum number of values in a checkpoint. Copying more would take so long that the node's timers fire late."""
