@@ -26,7 +26,7 @@ from gostore.launch.invitation import LETTERS, LOOPBACK, CodeExchangeServer, Joi
 from gostore.launch.processes import ProcessCluster, weak_callback
 from gostore.system.net_interfaces import own_address
 from gostore.testbed.attached import AttachedCluster, AttachedFaults
-from gostore.testbed.transport import send_link_faults
+from gostore.testbed.transport_faults import send_link_faults
 
 CLUSTER: Final = "classroom"
 ANCHORS: Final = 3

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
-from gostore.testbed.transport import TransportFaults
+from gostore.testbed.transport_faults import TransportFaults
 
 if TYPE_CHECKING:
     from gostore.launch.processes import ProcessClusterBase

@@ -36,7 +36,7 @@ from gostore.recovery.copy_detection import read_anchor_identity
 from gostore.recovery.removed_marker import has_left
 from gostore.testbed import Cluster, Testbed
 from gostore.testbed.policies import checked_policies
-from gostore.testbed.transport import send_link_faults
+from gostore.testbed.transport_faults import send_link_faults
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 64

@@ -31,8 +31,8 @@ from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import check_number
-from gostore.testbed.protocols import ProtocolCluster, attributes_in, unwrap_reply
-from gostore.testbed.recorded import recording_of
+from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
+from gostore.testbed.recording_builder import recording_of
 
 BEGIN_TIMEOUT_S: Final = 15.0
 
@@ -84,7 +84,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     # recording
 
     async def recording(self) -> Recording:
-        """Return the recording of the run. See :meth:`~gostore.testbed.protocols.ProtocolCluster.recording`."""
+        """Return the recording of the run. See :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.recording`."""
         if self._left is not None:
             return self._left
         return self._recorded(await self.attributes() if self._running else {})

@@ -18,7 +18,7 @@ from gostore.explore.start_state import history_before
 from gostore.play.game import Game, Position
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.values import short, unpack
-from gostore.testbed.protocols import Delivery
+from gostore.testbed.protocol_cluster import Delivery
 from gostore.trace.export import TESTBED
 from gostore.viz.cluster.view_model import plural
 from gostore.viz.spacetime.model import DiagramRow, SpaceTime, space_time

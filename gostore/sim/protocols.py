@@ -48,9 +48,9 @@ from gostore.sim.protocol_process import (
 )
 from gostore.sim.runner import SimRunner
 from gostore.sim.world import SimNode, World
-from gostore.testbed.attributes import AttributeRecorder
-from gostore.testbed.protocols import ProtocolCluster, unwrap_reply
-from gostore.testbed.recorded import recording_of
+from gostore.testbed.attribute_history import AttributeRecorder
+from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
+from gostore.testbed.recording_builder import recording_of
 from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
 from gostore.usercode.runtime.resource_limits import ResourceLimits
@@ -353,7 +353,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._notes.clear()
 
     async def recording(self) -> Recording:
-        """Return a recording of this run; see :meth:`~gostore.testbed.protocols.ProtocolCluster.recording`.
+        """Return a recording of this run; see :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.recording`.
 
         Raises :class:`NotSupported` if the run is too large or too long, or after :meth:`forgo_notes`.
         """

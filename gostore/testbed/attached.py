@@ -21,8 +21,8 @@ from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.faults import Link, LinkFault
 from gostore.testbed.base import STATUS_TIMEOUT_S
-from gostore.testbed.store import Testbed
-from gostore.testbed.transport import TransportFaults, send_link_faults
+from gostore.testbed.store_cluster import Testbed
+from gostore.testbed.transport_faults import TransportFaults, send_link_faults
 
 _GONE: Final = ("offline", "left")
 

@@ -93,7 +93,9 @@ class Journal(SyncTwins):
         self.sampled = 0
         """Number of message events that the nodes omitted because of a subscription's rate limit."""
         self.attributes: list[Any] = []
-        """In a simulated run, the attribute changes of the user's objects (:mod:`gostore.testbed.attributes`)."""
+        """In a simulated run, the attribute changes of the user's objects
+        (:mod:`gostore.testbed.attribute_history`).
+        """
 
     # adding events
 

@@ -239,7 +239,7 @@ class Ticker:
 
 
 def test_checks_see_more_deliveries_than_the_journal_keeps(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gostore.testbed.protocols.DELIVERIES_KEPT_MAX", 6)
+    monkeypatch.setattr("gostore.testbed.protocol_cluster.DELIVERIES_KEPT_MAX", 6)
     monkeypatch.setitem(Journal.__init__.__kwdefaults__, "kept_max", 2)
     with gs.simulate(1, protocol=Ticker, seed=1) as cluster:
         for number in range(6):

@@ -23,7 +23,7 @@ from gostore.recordings import input_log
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import MAGIC, Recording
 from gostore.sim.protocols import SimProtocolCluster
-from gostore.testbed.recorded import recording_of
+from gostore.testbed.recording_builder import recording_of
 from tests.support.turn import Always, Turn
 
 

@@ -10,7 +10,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import Unavailable
-from gostore.testbed.protocols import PRINTED_MAX
+from gostore.testbed.protocol_cluster import PRINTED_MAX
 
 
 class Loud:

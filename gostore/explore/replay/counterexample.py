@@ -30,7 +30,7 @@ from gostore.sim import simulate
 from gostore.sim.net import Host
 from gostore.sim.protocol_process import deliver
 from gostore.sim.protocols import SimProtocolCluster
-from gostore.testbed.protocols import PRINTED_MAX
+from gostore.testbed.protocol_cluster import PRINTED_MAX
 
 STEP_S: Final = 0.01
 """The virtual time between two steps, which lets the effects of the first one finish."""

@@ -55,7 +55,7 @@ from gostore.sim.loop import Processor
 from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
 from gostore.sim.protocols import SimProtocolCluster
 from gostore.sim.world import SimNode
-from gostore.testbed.protocols import PRINTED_MAX
+from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
 VIRTUAL_S_MAX: Final = 1e9

@@ -2,7 +2,7 @@
 
 ``journal.play()`` creates it. A step is one callback of a node: a message or request arrives or a timer fires, and the
 node sends messages, replies and changes its attributes. Attributes are recorded only in simulated runs
-(:mod:`gostore.testbed.attributes`).
+(:mod:`gostore.testbed.attribute_history`).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
-from gostore.testbed.attributes import CALLBACKS_MAX
+from gostore.testbed.attribute_history import CALLBACKS_MAX
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.viz.assets import HOME, build_widget_module
@@ -26,7 +26,7 @@ from gostore.viz.static_image import live_image
 from gostore.viz.widget_base import FallbackWidget
 
 if TYPE_CHECKING:
-    from gostore.testbed.attributes import AttributeChange
+    from gostore.testbed.attribute_history import AttributeChange
 
 STEPS_MAX: Final = 3_000
 """Maximum number of steps in the player. Of a longer run, the latest steps are shown."""

@@ -16,7 +16,7 @@ from gostore.trace.export import TESTBED
 
 if TYPE_CHECKING:
     from gostore.check.history import Operation
-    from gostore.testbed.protocols import ProtocolCluster
+    from gostore.testbed.protocol_cluster import ProtocolCluster
 
 HAPPENED: Final = ("fault", "altered", "drop")
 """Kinds of external events, which a recording must store because they cannot be derived from the nodes' inputs."""

@@ -22,7 +22,7 @@ from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable, 
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, Cluster
-from gostore.testbed.trial import CONTENT, WriteOutcome, describe_failed_write
+from gostore.testbed.write_probe import CONTENT, WriteOutcome, describe_failed_write
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.error_reports import note_failure
 
