@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from gostore.explore import explore
     from gostore.launch import launch
     from gostore.launch.classroom import classroom
-    from gostore.launch.seat import join
+    from gostore.launch.classroom_join import join
     from gostore.play import play
     from gostore.programs.program import program
     from gostore.services.user.declare import remote, service
@@ -68,7 +68,7 @@ __all__ = [
 _HOMES = {
     "launch": "gostore.launch",
     "classroom": "gostore.launch.classroom",
-    "join": "gostore.launch.seat",
+    "join": "gostore.launch.classroom_join",
     "simulate": "gostore.sim",
     "check": "gostore.check",
     "explore": "gostore.explore",

@@ -22,14 +22,14 @@ def test_completion_offers_the_public_names(package: str) -> None:
         module.nothing_of_this_name  # noqa: B018
 
 
-@pytest.mark.parametrize("before", ["", "import gostore.launch.processes, gostore.check.models"])
+@pytest.mark.parametrize("before", ["", "import gostore.launch.process_cluster, gostore.check.models"])
 def test_functions_keep_their_signature(before: str) -> None:
     """Also when a package of the same name has taken their place."""
     code = f"""{before}
 import inspect, gostore as gs
 assert "protocol" in inspect.signature(gs.launch).parameters
 assert "model" in inspect.signature(gs.check).parameters
-import gostore.launch.processes as processes
+import gostore.launch.process_cluster as processes
 assert gs.check.History and gs.launch.processes is processes
 """
     subprocess.run([sys.executable, "-c", code], check=True)

@@ -78,7 +78,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
     import gostore as gs
     from gostore.client.cluster_file import read_record
     from gostore.config import read_settings
-    from gostore.launch.place import members_in
+    from gostore.launch.cluster_dir import members_in
 
     try:
         from gostore.viz.live.web_page import LiveViewServer

@@ -2,8 +2,8 @@
 
 The teacher's notebook runs the first nodes, called *anchors*. They hold a majority of the replicas of all data
 (:mod:`gostore.cluster.anchored`) and form the masters' group, so no stored data is lost even if all students close
-their laptops at once. A student's node belongs to the student's notebook (:mod:`gostore.launch.seat`) and exits with
-it.
+their laptops at once. A student's node belongs to the student's notebook (:mod:`gostore.launch.classroom_join`) and
+exits with it.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from gostore.client.io_thread import client_thread
 from gostore.client.nodes import ProcessState
 from gostore.cluster.anchored import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
-from gostore.launch.invitation import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
-from gostore.launch.processes import ProcessCluster, weak_callback
+from gostore.launch.classroom_code import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
+from gostore.launch.process_cluster import ProcessCluster, weak_callback
 from gostore.system.net_interfaces import own_address
 from gostore.testbed.attached import AttachedCluster, AttachedFaults
 from gostore.testbed.transport_faults import send_link_faults

@@ -12,7 +12,7 @@ from gostore.core.errors import BadRequest
 from gostore.testbed.transport_faults import TransportFaults
 
 if TYPE_CHECKING:
-    from gostore.launch.processes import ProcessClusterBase
+    from gostore.launch.process_cluster import ProcessClusterBase
 
 # Advice for the fault kinds that real processes do not support. An entry for a new kind is optional.
 _INSTEAD: Final = {

@@ -55,8 +55,8 @@ from typing import Any, NoReturn
 
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalError
-from gostore.launch.certificates import defer_certificate_loading
-from gostore.launch.spawn import explain_fork_error
+from gostore.launch.lazy_ca_certificates import defer_certificate_loading
+from gostore.launch.zygote_start import explain_fork_error
 from gostore.system.parent_death import die_with_parent
 
 LINE_SIZE_BYTES_MAX = 16 * 1024 * 1024
@@ -397,7 +397,7 @@ def _private_streams() -> tuple[int, int]:
 
 
 def main() -> None:
-    """Run the zygote. Its only argument is a JSON object of options (see :mod:`gostore.launch.spawn`).
+    """Run the zygote. Its only argument is a JSON object of options (see :mod:`gostore.launch.zygote_start`).
 
     ``owner``: the process that it must not outlive. ``entry``: the ``MODULE:FUNCTION`` that runs a node in the child.
     ``remove``: a directory to delete on exit, or null. ``path``: directories to append to the module search path.

@@ -8,8 +8,8 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent))
-from gostore.launch.place import ClusterDirectory
-from gostore.launch.processes import ProcessCluster
+from gostore.launch.cluster_dir import ClusterDirectory
+from gostore.launch.process_cluster import ProcessCluster
 
 how = sys.argv[1]
 place = ClusterDirectory(None, entry="little_node:main")

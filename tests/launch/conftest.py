@@ -14,8 +14,8 @@ from typing import Any
 import psutil
 import pytest
 
-from gostore.launch.place import ClusterDirectory
-from gostore.launch.processes import ProcessCluster
+from gostore.launch.cluster_dir import ClusterDirectory
+from gostore.launch.process_cluster import ProcessCluster
 
 HERE = Path(__file__).parent
 GONE_TIMEOUT_S = 300.0

@@ -16,8 +16,8 @@ from jupyter_client.manager import start_new_kernel
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported, Unreachable
 from gostore.launch.classroom import Classroom, new_secret
-from gostore.launch.invitation import JoinCode
-from gostore.launch.seat import node_name
+from gostore.launch.classroom_code import JoinCode
+from gostore.launch.classroom_join import node_name
 from gostore.viz.cluster.state import moment_of
 
 STUDENT = Path(__file__).with_name("student.py")

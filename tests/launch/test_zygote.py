@@ -17,9 +17,9 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest, ConfigError, Unavailable
-from gostore.launch.control import ZygoteClient
-from gostore.launch.spawn import start_zygote
 from gostore.launch.zygote import Zygote
+from gostore.launch.zygote_client import ZygoteClient
+from gostore.launch.zygote_start import start_zygote
 
 from .conftest import HERE, wait_gone
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).parent))
-from gostore.launch.spawn import start_zygote
+from gostore.launch.zygote_start import start_zygote
 
 directory, forks = Path(sys.argv[1]), sys.argv[2] == "True"
 zygote = start_zygote(directory / "zygote.log", entry="trivial_node:main")

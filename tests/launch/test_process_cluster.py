@@ -32,10 +32,10 @@ from gostore.core.errors import (
     Unavailable,
     Unreachable,
 )
-from gostore.launch import processes
-from gostore.launch.control import ZygoteClient
-from gostore.launch.place import FILES
-from gostore.launch.processes import ProcessCluster
+from gostore.launch import process_cluster
+from gostore.launch.cluster_dir import FILES
+from gostore.launch.process_cluster import ProcessCluster
+from gostore.launch.zygote_client import ZygoteClient
 
 from .conftest import HERE, alive, living_fork, wait_gone
 
@@ -292,7 +292,7 @@ def test_a_node_that_cannot_be_forked_leaves_nothing(
             with pytest.raises(ConfigError, match=why):
                 cluster.add_node_sync(name)
         with monkeypatch.context() as patch:
-            patch.setattr(processes, "write_record", Mock(side_effect=full))
+            patch.setattr(process_cluster, "write_record", Mock(side_effect=full))
             with pytest.raises(ConfigError, match="cluster.json: cannot be written: No space left"):
                 cluster.add_node_sync()
         assert repr(cluster.nodes) == "{n1: online, n2: online}"
@@ -322,7 +322,7 @@ def test_the_launcher_may_import_for_as_long_as_the_start_may_take(
     async def slow_hello(control: ZygoteClient, *arguments: float) -> None:
         asyncio.get_running_loop().call_later(0.1, zygote.send_signal, signal.SIGCONT)
         with monkeypatch.context() as patch:
-            patch.setattr("gostore.launch.control.REQUEST_TIMEOUT_S", 0.01)
+            patch.setattr("gostore.launch.zygote_client.REQUEST_TIMEOUT_S", 0.01)
             await hello(control, *arguments)
 
     monkeypatch.setattr(ZygoteClient, "hello", slow_hello)
@@ -419,7 +419,7 @@ def test_a_policy_travels_to_every_node(little: Little) -> None:
 
 
 def test_a_cluster_that_is_dropped_ends(little: Little, tmp_path: Path) -> None:
-    from gostore.launch.place import ClusterDirectory
+    from gostore.launch.cluster_dir import ClusterDirectory
 
     place = ClusterDirectory(None, entry="little_node:main")
     place.boot()

@@ -27,11 +27,11 @@ from gostore.config import NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire
 from gostore.env import resolve
-from gostore.launch.belongings import ClusterResources
-from gostore.launch.control import ZygoteClient, tail
-from gostore.launch.copies import choose_secret
+from gostore.launch.cleanup import ClusterResources
+from gostore.launch.cluster_dir import FILES, RECORD, ClusterDirectory, members_in
+from gostore.launch.copied_cluster import choose_secret
 from gostore.launch.faults import ProcessFaults
-from gostore.launch.place import FILES, RECORD, ClusterDirectory, members_in
+from gostore.launch.zygote_client import ZygoteClient, tail
 from gostore.recovery.copy_detection import read_anchor_identity
 from gostore.recovery.removed_marker import has_left
 from gostore.testbed import Cluster, Testbed

@@ -2,7 +2,7 @@
 
 import ssl
 
-from gostore.launch.certificates import defer_certificate_loading
+from gostore.launch.lazy_ca_certificates import defer_certificate_loading
 
 
 def use(context):

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import ConfigError
-from gostore.launch import place as module
-from gostore.launch.place import ClusterDirectory
+from gostore.launch import cluster_dir as module
+from gostore.launch.cluster_dir import ClusterDirectory
 
 from .conftest import living_fork
 
@@ -66,7 +66,7 @@ def test_the_nodes_begin_to_load_before_the_client_does(tmp_path: Path) -> None:
     program = """
 import sys
 from gostore.launch import launch
-from gostore.launch.place import ClusterDirectory
+from gostore.launch.cluster_dir import ClusterDirectory
 
 def boot(self):
     print("asyncio" in sys.modules, "gostore.client" in sys.modules)

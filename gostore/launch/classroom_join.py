@@ -20,9 +20,9 @@ from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable
 from gostore.core.sync_wrappers import sync_twin
 from gostore.launch.classroom import CLUSTER, SETTINGS
-from gostore.launch.invitation import LOOPBACK, JoinCode, redeem_short_code
-from gostore.launch.place import FILES, ClusterDirectory
-from gostore.launch.processes import ProcessCluster
+from gostore.launch.classroom_code import LOOPBACK, JoinCode, redeem_short_code
+from gostore.launch.cluster_dir import FILES, ClusterDirectory
+from gostore.launch.process_cluster import ProcessCluster
 from gostore.testbed.connect import Client
 
 JOIN_TIMEOUT_S: Final = 120.0

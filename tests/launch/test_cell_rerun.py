@@ -17,7 +17,7 @@ SCRIPT = """
 import json, sys, time
 from IPython.core.interactiveshell import InteractiveShell
 import psutil
-from gostore.launch.place import ClusterDirectory
+from gostore.launch.cluster_dir import ClusterDirectory
 
 shell = InteractiveShell.instance()
 path = sys.argv[1]

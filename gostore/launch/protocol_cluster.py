@@ -22,8 +22,8 @@ from gostore.core.errors import (
 )
 from gostore.core.events import Event
 from gostore.core.policy_slots import PolicySource
-from gostore.launch.place import ClusterDirectory
-from gostore.launch.processes import ProcessClusterBase
+from gostore.launch.cluster_dir import ClusterDirectory
+from gostore.launch.process_cluster import ProcessClusterBase
 from gostore.protocol import auxiliary_programs, prepare, programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.saved_value import LIFE

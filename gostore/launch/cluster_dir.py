@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
-from gostore.launch.spawn import NODE_ENTRY, explain_fork_error, start_zygote
+from gostore.launch.zygote_start import NODE_ENTRY, explain_fork_error, start_zygote
 from gostore.recovery.removed_marker import has_left
 from gostore.system.private_dirs import check_owner, make_private
 

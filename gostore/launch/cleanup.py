@@ -14,8 +14,8 @@ from typing import Final
 
 from gostore.client.connection import Connection
 from gostore.client.io_thread import ClientThread
-from gostore.launch.control import ZygoteClient
-from gostore.launch.place import ClusterDirectory
+from gostore.launch.cluster_dir import ClusterDirectory
+from gostore.launch.zygote_client import ZygoteClient
 
 AT_EXIT_TIMEOUT_S: Final = 20.0
 """How long the interpreter waits at exit for one cluster to shut down, before it kills the zygote and so the nodes."""

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from gostore.client.io_thread import client_thread
 
 if TYPE_CHECKING:
-    from gostore.launch.processes import ProcessClusterBase
+    from gostore.launch.process_cluster import ProcessClusterBase
 
 _HISTORY = ("In", "Out", "exit", "quit", "get_ipython")
 

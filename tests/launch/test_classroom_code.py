@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from gostore.core.errors import BadRequest, Unauthorized, Unreachable
-from gostore.launch import invitation
-from gostore.launch.invitation import WRONG_MAX, CodeExchangeServer, JoinCode, redeem_short_code
+from gostore.launch import classroom_code
+from gostore.launch.classroom_code import WRONG_MAX, CodeExchangeServer, JoinCode, redeem_short_code
 
 pytest.importorskip("spake2")
 
@@ -46,7 +46,7 @@ def test_a_whole_class_gets_the_long_code_and_a_stranger_does_not() -> None:
 @pytest.mark.parametrize("sent", [b"", b"GET / HTTP/1.1\r\n\r\n", b"\xff\xff", b"\x00\x21" + b"A" + b"\x02" * 32])
 def test_what_learns_nothing_is_no_guess(sent: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     """A port scan or a health check does not end the short code."""
-    monkeypatch.setattr(invitation, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(classroom_code, "TIMEOUT_S", 0.2)
 
     async def run() -> None:
         desk = CodeExchangeServer(LONG)
