@@ -18,7 +18,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.values import pack, unpack
 
 if TYPE_CHECKING:
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 PARTS_MAX: Final = 100
 """The maximum number of times that a search restarts to track another global variable or class attribute."""

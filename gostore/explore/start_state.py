@@ -15,7 +15,7 @@ from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Reje
 from gostore.protocol.values import pack, unpack
 
 if TYPE_CHECKING:
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 
 def earlier_requests(cluster: SimProtocolCluster, names: Sequence[str], first: int) -> dict[int, PlannedRequest]:

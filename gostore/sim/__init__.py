@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
     from gostore.sim.net import NetConfig
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
     from gostore.sim.world import World
 
 __all__ = ["SimCluster", "SimProtocolCluster", "World", "simulate"]
 
 _HOMES = {
     "SimCluster": "gostore.sim.cluster",
-    "SimProtocolCluster": "gostore.sim.protocols",
+    "SimProtocolCluster": "gostore.sim.protocol_cluster",
     "World": "gostore.sim.world",
 }
 
@@ -105,7 +105,7 @@ def simulate(
         slots = {**(policies or {}), **own, **({"placement": placement} if placement is not None else {})}
         return SimCluster(nodes, options, slots, settings)
     from gostore.protocol import prepare, programs, refuse_store_options
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
     refuse_store_options(placement=placement, policies=policies, services=services, **settings)
     return SimProtocolCluster(nodes, prepare(protocol), options, others=programs(others, channels), channels=channels)

@@ -10,10 +10,10 @@ from typing import Any, Protocol
 
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
+from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import seed_time_suffix
 from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
-from gostore.sim.runner import SimRunner
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
 from gostore.testbed.base import Cluster, check_number

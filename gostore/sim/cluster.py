@@ -24,11 +24,11 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSuppor
 from gostore.core.events import Event
 from gostore.node import Node
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
-from gostore.sim.copies import ClusterCopies
-from gostore.sim.disks import can_spare
+from gostore.sim.client_runner import SimRunner
+from gostore.sim.cluster_copy import ClusterCopies
+from gostore.sim.disk_loss import can_spare
 from gostore.sim.faults import SimFaults
-from gostore.sim.packets import SharedCodec
-from gostore.sim.runner import SimRunner
+from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
 from gostore.testbed.policies import checked_policies

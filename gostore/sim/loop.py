@@ -23,7 +23,7 @@ again, but keeps references to everything that it had (``_held``).
 *A crash runs no finally block.* A suspended coroutine that is garbage collected receives ``GeneratorExit`` and runs its
 ``finally`` blocks, so a dead node would still act. A loop therefore holds strong references to its unfinished tasks
 and, after a crash, to all its pending callbacks. (asyncio itself holds tasks only weakly, so on a real loop
-unreferenced tasks vanish unpredictably.) When the simulation is closed, :mod:`gostore.sim.graveyard` frees them without
+unreferenced tasks vanish unpredictably.) When the simulation is closed, :mod:`gostore.sim.teardown` frees them without
 running them.
 
 *Order.* asyncio keeps tasks in sets (``asyncio.wait``, task groups), whose iteration order depends on hashes. Here,
@@ -44,7 +44,7 @@ from dataclasses import dataclass
 from heapq import heappush
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from gostore.sim import guard
+from gostore.sim import determinism_guard
 from gostore.sim.clock import SimClock
 from gostore.sim.handles import SimHandle, SimTimer
 from gostore.sim.scheduler import Scheduler
@@ -181,7 +181,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def call_soon_threadsafe(  # type: ignore[override]
         self, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Any:
-        if self.scheduler.running and not guard.inside():
+        if self.scheduler.running and not determinism_guard.inside():
             raise RuntimeError(f"{self!r}: another thread cannot call into a simulation; it could not be replayed")
         return self.call_soon(callback, *args, context=context)
 
@@ -415,7 +415,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def dispose(self) -> None:
         """Release all tasks and callbacks when the simulation closes.
 
-        None of their code runs, because :mod:`gostore.sim.graveyard` has disabled their finalizers.
+        None of their code runs, because :mod:`gostore.sim.teardown` has disabled their finalizers.
         """
         self.dead = self._armed = True
         for task in self._tasks:
@@ -493,7 +493,9 @@ class SimLoop(asyncio.AbstractEventLoop):
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Callable[..., Any], *args: Any
     ) -> NoReturn:
-        guard.forbid(f"run_in_executor({getattr(func, '__qualname__', func)}): a thread's timing cannot be replayed")
+        determinism_guard.forbid(
+            f"run_in_executor({getattr(func, '__qualname__', func)}): a thread's timing cannot be replayed"
+        )
 
     # -- the network
 

@@ -1,4 +1,4 @@
-"""The simulated network: hosts, addresses and UDP datagrams. TCP streams are in :mod:`gostore.sim.streams`.
+"""The simulated network: hosts, addresses and UDP datagrams. TCP streams are in :mod:`gostore.sim.tcp_streams`.
 
 Every node is a host with its own address (10.0.0.1, 10.0.0.2, ...). ``127.0.0.1`` and ``localhost`` mean the host
 itself, and ``0.0.0.0`` means all its addresses. After the latency of its link, a datagram is put into the socket's
@@ -25,7 +25,7 @@ from gostore.sim.handles import SimHandle
 from gostore.sim.links import Link, Links
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SimSocket, SocketAddress
-from gostore.sim.ties import TieBreaker
+from gostore.sim.tie_breaking import TieBreaker
 
 if TYPE_CHECKING:
     from gostore.sim.latency import Draw
@@ -40,7 +40,7 @@ ANY = ("0.0.0.0", "", "::")  # noqa: S104  (no real socket is bound)
 # The largest payload of a UDP datagram over IPv4.
 DATAGRAM_BYTES_MAX = 65_507
 # The size of one Ethernet frame. The network card sends it in about a microsecond, so datagrams up to this size count
-# as simultaneous if they are due together, and may be reordered (see gostore.sim.ties).
+# as simultaneous if they are due together, and may be reordered (see gostore.sim.tie_breaking).
 FRAME_BYTES = 1_500
 # The kernel's overhead per datagram in a receive buffer. Because of it, empty datagrams also fill the buffer.
 DATAGRAM_OVERHEAD_BYTES = 512
@@ -146,7 +146,7 @@ class Network:
     """
 
     def __init__(self, scheduler: Scheduler, config: NetConfig | None = None) -> None:
-        from gostore.sim.connect import TcpConnector
+        from gostore.sim.tcp_connect import TcpConnector
 
         self.scheduler = scheduler
         self.config = config if config is not None else NetConfig()
@@ -426,7 +426,7 @@ class DatagramTransport(asyncio.DatagramTransport):
         target = addr if addr is not None else self._remote
         if target is None:
             raise ValueError("sendto() needs an address: this endpoint is not connected to one")
-        # do not copy subclasses of bytes, which carry the parsed packet (see gostore.sim.packets)
+        # do not copy subclasses of bytes, which carry the parsed packet (see gostore.sim.packet_codec)
         if not isinstance(data, bytes):
             data = bytes(data)
         size = len(data)

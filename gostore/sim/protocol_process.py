@@ -32,7 +32,7 @@ from gostore.trace.journal import Journal
 from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 PORT: Final = 7_000
 _pack: Final = msgpack.Packer(autoreset=True).pack

@@ -13,7 +13,7 @@ A run is a function of the seed alone, because each source of nondeterminism is 
 
 * Randomness: :meth:`Scheduler.rng` derives one stream per purpose from the seed, so that an extra sample for one
   purpose does not disturb the others.
-* Real time, threads, sockets and entropy: :mod:`gostore.sim.guard` patches them while the simulation runs.
+* Real time, threads, sockets and entropy: :mod:`gostore.sim.determinism_guard` patches them while the simulation runs.
 * The garbage collector: it runs finalizers (``finally`` blocks of dropped generators, ``__del__``) when its counters
   reach a threshold, and those depend on what else the process has done. Automatic collection is off while the
   simulation runs; the scheduler collects after a fixed number of callbacks instead.
@@ -36,7 +36,7 @@ from contextlib import contextmanager
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any
 
-from gostore.sim import guard
+from gostore.sim import determinism_guard
 from gostore.sim.errors import BreakpointReached, SimulationError
 from gostore.sim.trace import Trace
 from gostore.usercode.runtime import virtual_time
@@ -255,7 +255,7 @@ class Scheduler:
         if self.on_collect is not None:
             self.on_collect()
         # Collected objects may belong to the surrounding program, whose finalizers may use real time or files.
-        with guard.suspended():
+        with determinism_guard.suspended():
             gc.collect(2 if everything else 1)
 
     def leave(self) -> None:
@@ -275,7 +275,7 @@ class Scheduler:
         gc.disable()
         self.running = True
         try:
-            with guard.installed(self):
+            with determinism_guard.installed(self):
                 yield
         finally:
             self.running = False

@@ -10,10 +10,10 @@ from __future__ import annotations
 import socket
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from gostore.sim import guard
+from gostore.sim import determinism_guard
 
 if TYPE_CHECKING:
-    from gostore.sim.streams import SimStream
+    from gostore.sim.tcp_streams import SimStream
 
 SocketAddress = tuple[str, int]
 
@@ -31,7 +31,9 @@ class SimSocket:
         family = socket.AF_INET if family == -1 else family
         type = socket.SOCK_STREAM if type == -1 else type
         if fileno is not None or family not in (socket.AF_INET, socket.AF_INET6):
-            guard.forbid(f"socket.socket(family={family!r}, fileno={fileno!r}): only TCP and UDP are simulated")
+            determinism_guard.forbid(
+                f"socket.socket(family={family!r}, fileno={fileno!r}): only TCP and UDP are simulated"
+            )
         self.family = socket.AddressFamily(family)
         self.type = socket.SocketKind(type)
         self.proto = proto
@@ -110,7 +112,7 @@ class SimSocket:
         self.close()
 
     def _blocking(self, *args: Any, **keywords: Any) -> NoReturn:
-        guard.forbid("a socket was used without the event loop; use asyncio's streams or transports")
+        determinism_guard.forbid("a socket was used without the event loop; use asyncio's streams or transports")
 
     connect = connect_ex = accept = send = sendall = sendto = sendmsg = sendfile = _blocking
     recv = recv_into = recvfrom = recvfrom_into = recvmsg = makefile = dup = _blocking

@@ -22,7 +22,7 @@ from typing import Any, Self, TypeVar
 
 from gostore.core.errors import ConfigError
 from gostore.env import LOG_FORMAT, Env
-from gostore.sim import graveyard, guard
+from gostore.sim import determinism_guard, teardown
 from gostore.sim.clock import SimClock, SimStamps
 from gostore.sim.disk import SimDisk
 from gostore.sim.errors import LimitError, SimulationError
@@ -35,7 +35,7 @@ from gostore.usercode.module_origin import on_first_import
 from gostore.usercode.runtime.environment import ServiceEnvironment
 from gostore.usercode.runtime.virtual_time import Clock
 
-on_first_import.append(guard.suspended)
+on_first_import.append(determinism_guard.suspended)
 
 T = TypeVar("T")
 Main = Callable[["SimNode"], Coroutine[Any, Any, Any]]
@@ -414,10 +414,10 @@ class World:
 
 
 def _dispose(scheduler: Scheduler) -> None:
-    """Free everything that a simulation holds without running any of its code (see :mod:`gostore.sim.graveyard`)."""
+    """Free everything that a simulation holds without running any of its code (see :mod:`gostore.sim.teardown`)."""
     scheduler.dead = True
     if any(loop.unfinished for loop in scheduler.loops):
-        graveyard.silence(scheduler.loops)
+        teardown.silence(scheduler.loops)
     for loop in scheduler.loops:
         loop.dispose()
     scheduler.clear()

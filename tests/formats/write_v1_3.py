@@ -16,7 +16,7 @@ from typing import Any
 import gostore as gs
 from gostore.recordings import input_log
 from gostore.recordings.recorder import RecordingProtocol
-from gostore.sim.protocols import SimProtocolCluster
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.testbed.recording_builder import recording_of
 
 V1_3 = Path(__file__).parent / "v1_3"

@@ -21,7 +21,7 @@ from gostore.protocol.values import short, unpack
 from gostore.trace.export import TESTBED
 
 if TYPE_CHECKING:
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 STEP_S: Final = 0.001
 """The artificial time between two steps in the journal. The search itself knows only their order."""

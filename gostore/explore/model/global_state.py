@@ -29,7 +29,7 @@ from gostore.protocol.values import unpack
 from gostore.usercode.runtime.error_reports import failure_facts, line_below
 
 if TYPE_CHECKING:
-    from gostore.sim.protocols import SimProtocolCluster
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 PEEK: Final = -1
 """The number of the hypothetical request with which ``peek`` finds out what a node would reply. No client sends it."""

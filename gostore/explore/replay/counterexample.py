@@ -28,8 +28,8 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
 from gostore.sim import simulate
 from gostore.sim.net import Host
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import deliver
-from gostore.sim.protocols import SimProtocolCluster
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 
 STEP_S: Final = 0.01

@@ -52,8 +52,8 @@ from gostore.recordings.recording import ExternalEvent, RecordedRequest, Recorde
 from gostore.recordings.rng_state import restored_state
 from gostore.sim.base import SimOptions
 from gostore.sim.loop import Processor
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
-from gostore.sim.protocols import SimProtocolCluster
 from gostore.sim.world import SimNode
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock

@@ -1,4 +1,4 @@
-"""Listening and the connection handshake of simulated TCP. :mod:`gostore.sim.streams` describes the model."""
+"""Listening and the connection handshake of simulated TCP. :mod:`gostore.sim.tcp_streams` describes the model."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from gostore.sim.handles import SimHandle
 from gostore.sim.loop import SimLoop
 from gostore.sim.net import ANY, LOOPBACK, Host, Network
 from gostore.sim.sockets import SimSocket, SocketAddress
-from gostore.sim.streams import SimServer, SimStream
+from gostore.sim.tcp_streams import SimServer, SimStream
 
 
 def _os_error(number: int, what: str) -> OSError:

@@ -30,12 +30,13 @@ from gostore.protocol.values import pack, unpack
 from gostore.recordings.memory_input_log import MemoryInputLog
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
-from gostore.sim import guard
+from gostore.sim import determinism_guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
+from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
+from gostore.sim.fifo_channels import FifoChannels
 from gostore.sim.handles import SimHandle
-from gostore.sim.ordered import FifoChannels
 from gostore.sim.protocol_process import (
     PORT,
     MessageRouting,
@@ -46,7 +47,6 @@ from gostore.sim.protocol_process import (
     SimProtocolMessage,
     deliver,
 )
-from gostore.sim.runner import SimRunner
 from gostore.sim.world import SimNode, World
 from gostore.testbed.attribute_history import AttributeRecorder
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
@@ -486,7 +486,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
 def _forgive(error: Exception) -> None:
     """Withdraw ``error`` as the failure of the current simulation, because it was handled. The run then continues."""
-    scheduler = guard.current_scheduler()
+    scheduler = determinism_guard.current_scheduler()
     if scheduler is not None and scheduler.failure is error:
         scheduler.failure = None
 

@@ -37,10 +37,10 @@ from collections.abc import Callable
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any
 
-from gostore.sim.flow import Flow
 from gostore.sim.handles import SimHandle
 from gostore.sim.loop import SimLoop
 from gostore.sim.sockets import SimSocket, SocketAddress
+from gostore.sim.tcp_flow import Flow
 
 if TYPE_CHECKING:
     from gostore.sim.net import Host, Network

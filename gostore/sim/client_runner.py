@@ -21,7 +21,7 @@ from typing import Any, Final, NoReturn, TypeVar
 from gostore.client.interrupts import wake_on_signals
 from gostore.core.errors import GoStoreError, Unavailable
 from gostore.core.tracebacks import hide_internal_frames
-from gostore.sim import guard
+from gostore.sim import determinism_guard
 from gostore.sim.errors import LimitError, add_seed_and_time
 from gostore.sim.loop import SimTask
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World
@@ -124,7 +124,7 @@ class SimRunner:
         return result
 
     def _inside(self) -> bool:
-        return guard.current_scheduler() is self._scheduler
+        return determinism_guard.current_scheduler() is self._scheduler
 
     def _begin(self, coroutine: Coroutine[Any, Any, Any]) -> SimTask | None:
         """Start the coroutine as a task on the client machine. Return the task, or None if the simulation is closed."""

@@ -8,7 +8,7 @@ from gostore.comm.packets import IN_PARTS_FROM_BYTES, Codec
 from gostore.comm.wire import CAST, REQUEST, Frame, Identity, Packet, ProtocolError
 from gostore.core.address import Address
 from gostore.experiments.simulation import run_seed
-from gostore.sim.packets import SharedCodec
+from gostore.sim.packet_codec import SharedCodec
 
 SECRET, FORMER = "0123456789abcdef", "fedcba9876543210"
 ME = Identity("n1", 7, Address("10.0.0.1", 1, 2))

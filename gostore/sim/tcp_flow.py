@@ -1,6 +1,6 @@
 """Retransmission and flow control for one direction of a simulated TCP connection.
 
-:mod:`gostore.sim.streams` describes the model.
+:mod:`gostore.sim.tcp_streams` describes the model.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from gostore.sim.net import Network
-    from gostore.sim.streams import SimStream
+    from gostore.sim.tcp_streams import SimStream
 
 Segment = tuple[int, bytes, bool]
 """A TCP segment: (sequence number, payload, FIN flag)."""

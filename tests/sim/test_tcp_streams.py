@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.sim.flow import USER_TIMEOUT
 from gostore.sim.net import NetConfig
+from gostore.sim.tcp_flow import USER_TIMEOUT
 from gostore.sim.world import World
 
 

@@ -15,7 +15,7 @@ import uuid
 
 import pytest
 
-from gostore.sim import guard
+from gostore.sim import determinism_guard
 from gostore.sim.errors import DeterminismError
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import World, run
@@ -115,18 +115,18 @@ def test_logging_reads_the_virtual_clock(caplog):
 
 
 def test_everything_is_restored_afterwards_also_after_an_error():
-    before = [(owner, name, getattr(owner, name)) for owner, name, _ in guard._PATCHES]
+    before = [(owner, name, getattr(owner, name)) for owner, name, _ in determinism_guard._PATCHES]
     for main in (_fails, _passes, _forbidden):
         try:
             run(main)
         except (ZeroDivisionError, DeterminismError):
             pass
-        assert [(owner, name, getattr(owner, name)) for owner, name, _ in guard._PATCHES] == before
+        assert [(owner, name, getattr(owner, name)) for owner, name, _ in determinism_guard._PATCHES] == before
     assert "__new__" not in socket.socket.__dict__
     with socket.socket() as real:
         assert isinstance(real, socket.socket)
     assert time.time() > 1.7e9
-    assert not guard.inside()
+    assert not determinism_guard.inside()
 
 
 async def _fails(world):
@@ -166,7 +166,7 @@ def test_other_threads_are_left_alone():
                 with socket.socket() as sock:
                     assert isinstance(sock, socket.socket)
                     sock.bind(("127.0.0.1", 0))
-                child = threading.Thread(target=seen.append, args=(guard.inside(),))
+                child = threading.Thread(target=seen.append, args=(determinism_guard.inside(),))
                 child.start()
                 child.join()
         except BaseException as error:
@@ -209,12 +209,12 @@ def test_worlds_in_two_threads_do_not_disturb_each_other():
     for thread in threads:
         thread.join()
     assert results[0] == results[1] == run(main, seed=3)
-    assert time.time is not guard._PATCHES[0][2]
+    assert time.time is not determinism_guard._PATCHES[0][2]
 
 
 def test_suspended_gives_a_harness_the_real_world():
     async def main(world):
-        with guard.suspended():
+        with determinism_guard.suspended():
             real = time.time()
             os.urandom(1)
         return real, time.time()
@@ -235,7 +235,7 @@ def test_another_thread_cannot_call_in():
             except RuntimeError as error:
                 outcome.append(error)
 
-        with guard.suspended():
+        with determinism_guard.suspended():
             thread = threading.Thread(target=call)
             thread.start()
             thread.join()

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable
 
 from gostore.sim.net import Host, Network
-from gostore.sim.ties import TieBreaker
+from gostore.sim.tie_breaking import TieBreaker
 
 
 class FifoChannels:
