@@ -1,12 +1,12 @@
 """Fault injection: the faults of a cluster, and the nemesis, which generates fault schedules from a seed.
 
-:mod:`gostore.faults.vocabulary` defines ``cluster.faults``, and :mod:`gostore.faults.nemesis` the nemesis.
+:mod:`gostore.faults.injector` defines ``cluster.faults``, and :mod:`gostore.faults.nemesis` the nemesis.
 """
 
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.faults.generators import PROFILES, draw
+from gostore.faults.injector import WORDS, Fault, Faults, Link, NodeLike, UnknownFault
 from gostore.faults.nemesis import Nemesis, Step
-from gostore.faults.vocabulary import WORDS, Fault, Faults, Link, NodeLike, UnknownFault
 
 __all__ = [
     "NO_FAULT", "PROFILES", "WORDS", "Fault", "Faults", "Link", "LinkFault", "Nemesis", "NodeLike", "Step",

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.faults.vocabulary import WORDS, Fault, Faults, unknown_fault
+from gostore.faults.injector import WORDS, Fault, Faults, unknown_fault
 
 Arguments = dict[str, Any]
 

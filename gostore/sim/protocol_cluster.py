@@ -20,7 +20,7 @@ from gostore.check.api import invariant_violation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.sync_wrappers import sync_twin
-from gostore.faults.schedule import Schedule, perform, read_schedule
+from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.lazy_views import load_view
 from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable

@@ -17,7 +17,7 @@ from gostore.explore.model.global_state import Step
 from gostore.explore.model.monitors import Delivered
 from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup
-from gostore.faults.schedule import STEPS_MAX
+from gostore.faults.scripted_scenario import STEPS_MAX
 from gostore.sim import simulate
 from gostore.usercode.runtime.error_reports import collecting
 

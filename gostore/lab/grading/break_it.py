@@ -24,7 +24,7 @@ from gostore.check.api import MultilineText
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
 from gostore.faults import WORDS
-from gostore.faults.schedule import POLL_S, PlannedStep, Schedule, perform, read_schedule
+from gostore.faults.scripted_scenario import POLL_S, PlannedStep, Schedule, perform, read_schedule
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
 from gostore.lab.labs import SCHEDULES, Lab, load_module

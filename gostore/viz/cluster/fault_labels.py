@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from gostore.faults.vocabulary import CHANCES
+from gostore.faults.injector import CHANCES
 from gostore.viz.cluster.view_model import format_bytes
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from gostore.core.events import Event
-from gostore.faults.vocabulary import NETWORK_FAULTS
+from gostore.faults.injector import NETWORK_FAULTS
 from gostore.trace import Causality
 from gostore.viz.cluster.recent_events import affected_nodes
 from gostore.viz.spacetime.labels import ENTER, LEAVE, describe_diagram_event, grants_lock

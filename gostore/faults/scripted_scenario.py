@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.faults.vocabulary import WORDS
+from gostore.faults.injector import WORDS
 
 STEPS_MAX: Final = 200
 LASTING_S_MAX: Final = 120.0
