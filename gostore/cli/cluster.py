@@ -289,7 +289,7 @@ def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
 @command
 def token(at: str, new: bool) -> None:
     """Print the REST token of a cluster (Authorization: Bearer TOKEN)."""
-    from gostore.cli.tokens import change_token
+    from gostore.cli.token_rotation import change_token
     from gostore.client import read_connection
 
     if new:

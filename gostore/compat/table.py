@@ -30,6 +30,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.check.serializability": "gostore.check.txn.checker",
     "gostore.check.transactions": "gostore.check.txn.transactions",
     "gostore.cli.research": "gostore.cli.sim",
+    "gostore.cli.tokens": "gostore.cli.token_rotation",
     "gostore.client.commits": "gostore.client.commit_batching",
     "gostore.client.conditions": "gostore.client.status.wait_conditions",
     "gostore.client.consensus": "gostore.client.status.raft_groups",
