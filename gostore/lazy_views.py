@@ -22,8 +22,8 @@ HOMES: Final = {
     "open_failure": "gostore.play.player",
     "plot": "gostore.viz.figures",
     "repeat_run": "gostore.explore.replay.recording",
-    "situations_of": "gostore.play.passed",
-    "situations_of_search": "gostore.play.passed",
+    "situations_of": "gostore.play.situation_table",
+    "situations_of_search": "gostore.play.situation_table",
     "space_time": "gostore.viz.spacetime.model",
     "violation": "gostore.viz.spacetime.violation",
 }

@@ -391,7 +391,7 @@ def _repeated(
     token: Recording | str | os.PathLike[str], protocol: Any, check: Any, always: Any, others: Mapping[str, Any] | None
 ) -> RecordingReplay:
     from gostore.explore.replay.recording import replay_recording
-    from gostore.play.requests import infer_check
+    from gostore.play.request_discovery import infer_check
 
     recording = as_recording(token)
     if protocol is None:

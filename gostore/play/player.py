@@ -20,10 +20,10 @@ from gostore.explore.replay.recording import RecordingReplay, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup, setup
+from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
-from gostore.play.picture import GameJournal
-from gostore.play.recorded import asks_of_recording, asks_of_run, steps_of_run, take_recorded
-from gostore.play.requests import ROUNDS, find_request_kinds, infer_check
+from gostore.play.game_events import GameJournal
+from gostore.play.request_discovery import ROUNDS, find_request_kinds, infer_check
 from gostore.protocol import prepare
 from gostore.recordings.recorder import BEGUN
 from gostore.recordings.recording import Recording, as_recording

@@ -2,7 +2,7 @@
 
 A class that forgets its vote passes every run without a power failure. This module therefore counts the situations that
 common bugs need in order to show, using recorded events such as deliveries, crashes and overlapping requests. A run
-proves nothing about a situation that never occurred; :mod:`gostore.play.happen` can produce it.
+proves nothing about a situation that never occurred; :mod:`gostore.play.situation_search` can produce it.
 """
 
 from __future__ import annotations

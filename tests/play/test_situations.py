@@ -6,8 +6,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.play.happen import count_situations
-from gostore.play.passed import SituationTable
+from gostore.play.situation_search import count_situations
+from gostore.play.situation_table import SituationTable
 from gostore.play.situations import (
     CROSSED,
     INSIDE,

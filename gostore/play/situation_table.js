@@ -1,4 +1,4 @@
-// The front end of the table in gostore/play/passed.py. It is concatenated with places.js and small.js from gostore/viz.
+// The front end of the table in gostore/play/situation_table.py. It is concatenated with places.js and small.js from gostore/viz.
 
 function show(model, element) {
   const table = make("table", {});

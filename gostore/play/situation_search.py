@@ -10,7 +10,7 @@ from gostore.explore.model.global_state import Budget, Step
 from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup
 from gostore.play.game import Game, GameTokenStep
-from gostore.play.picture import GameJournal
+from gostore.play.game_events import GameJournal
 from gostore.play.situations import UNSAVED, Facts
 
 STEPS: Final = 24

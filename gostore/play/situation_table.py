@@ -16,9 +16,9 @@ from gostore.explore.model.global_state import Budget
 from gostore.explore.run import normalize_checks
 from gostore.explore.search.base import Invariant
 from gostore.explore.search_config import Setup, setup
-from gostore.play.happen import count_situations, find_situation_steps, random_game
+from gostore.play.from_run import asks_of_run
 from gostore.play.player import Player, make_player
-from gostore.play.recorded import asks_of_run
+from gostore.play.situation_search import count_situations, find_situation_steps, random_game
 from gostore.play.situations import SITUATIONS, UNSAVED, Facts
 from gostore.viz.assets import build_widget_module
 from gostore.viz.cluster.view_model import plural
@@ -87,8 +87,8 @@ class Situations:
 class SituationTable(FallbackWidget):
     """The notebook widget that shows :class:`Situations` as a table. Each row has a button that opens a game."""
 
-    _esm = build_widget_module(Path(__file__).with_name("passed.js"))
-    _css = Path(__file__).with_name("passed.css").read_text(encoding="utf-8")
+    _esm = build_widget_module(Path(__file__).with_name("situation_table.js"))
+    _css = Path(__file__).with_name("situation_table.css").read_text(encoding="utf-8")
     head = traitlets.Unicode().tag(sync=True)
     rows: Any = traitlets.List().tag(sync=True)
     playable = traitlets.Bool().tag(sync=True)
