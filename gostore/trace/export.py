@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 from gostore.core.events import CATEGORIES, Event
 from gostore.trace.causality import Causality
-from gostore.trace.files import encode_json_fallback
+from gostore.trace.journal_file import encode_json_fallback
 
 SHIVIZ_REGEX: Final = r"(?<time>\S+) (?<kind>\S+) (?<event>.*)\n(?<host>\S+) (?<clock>\{.*\})"
 

@@ -22,9 +22,9 @@ from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.lazy_views import load_view
-from gostore.trace import files, tables
+from gostore.trace import journal_file, tables
 from gostore.trace.causality import Causality
-from gostore.trace.kept import EventBuffer, Message, event_of
+from gostore.trace.event_buffer import EventBuffer, Message, event_of
 
 EVENTS_KEPT_MAX: Final = 200_000
 """Maximum number of events in a journal; beyond it the oldest are dropped. A higher limit keeps a longer history and
@@ -278,11 +278,13 @@ class Journal(SyncTwins):
     # files
 
     def save(self, path: str | Path) -> None:
-        """Write the journal with its gaps to a file of JSON lines (:mod:`gostore.trace.files`). Raises ``OSError``."""
+        """Write the journal with its gaps to a file of JSON lines (:mod:`gostore.trace.journal_file`). Raises
+        ``OSError``.
+        """
         events = tuple(self)
         gaps = [[gap.node, gap.incarnation, gap.after, gap.upto, gap.reason] for gap in self._gaps]
         header = {"events": len(events), "position": self.position, "sampled": self.sampled, "gaps": gaps}
-        files.write(Path(path), header, events)
+        journal_file.write(Path(path), header, events)
 
     @classmethod
     def load(cls, path: str | Path) -> Journal:
@@ -290,7 +292,7 @@ class Journal(SyncTwins):
 
         Raises ``OSError``, and a :class:`BadRequest` that names the faulty line.
         """
-        header, events = files.read(Path(path))
+        header, events = journal_file.read(Path(path))
         journal = cls(_OfflineRunner(), kept_max=len(events))
         journal._kept.restore(events, max(header["position"], len(events)))
         journal._gaps.extend(Gap(*gap) for gap in header["gaps"])

@@ -9,7 +9,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.testbed.attribute_history import CALLBACKS_MAX, preview_value
-from gostore.trace.kept import EventBuffer
+from gostore.trace.event_buffer import EventBuffer
 from gostore.viz.live.journal_player import Recording
 from gostore.viz.spacetime.step_player import Steps
 

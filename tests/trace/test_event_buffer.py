@@ -13,7 +13,7 @@ from gostore.core.events import Event
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.sim import scheduler, simulate
 from gostore.trace import Journal
-from gostore.trace.kept import SLACK, EventBuffer, event_of
+from gostore.trace.event_buffer import SLACK, EventBuffer, event_of
 
 
 def message(seq):
