@@ -20,7 +20,7 @@ def experiment() -> None:
 @command
 def experiment_run(file: Path) -> None:
     """Run the sweeps of FILE: a Python script that calls gs.sweep, or a TOML file that names a function."""
-    from gostore.experiments.sweeps.program import run_file
+    from gostore.experiments.sweeps.from_file import run_file
 
     summary = run_file(file)
     for error in summary.get("errors", []):

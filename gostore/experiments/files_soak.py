@@ -11,9 +11,9 @@ import time
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from gostore.experiments.code_version import code_hash, new_seeds
 from gostore.experiments.files_workload import run_files
 from gostore.experiments.resumable import Row, read_rows, total_of
-from gostore.experiments.revision import code_hash, new_seeds
 from gostore.experiments.soak import soak
 from gostore.faults import generators
 

@@ -27,7 +27,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import Conflict, Corrupt, GoStoreError, NotEmpty, NotFound
-from gostore.experiments.judge import converge, defects
+from gostore.experiments.run_checks import converge, defects
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate
 from gostore.sim.disk_loss import intact_chunks

@@ -32,7 +32,7 @@ from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.replay_token import TokenKind
-from gostore.experiments.revision import commit
+from gostore.experiments.code_version import commit
 from gostore.faults import Step
 from gostore.recordings.recording import SUFFIX, Recording, as_recording
 from gostore.sim.errors import BreakpointReached

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from gostore.experiments.explain import Explanation, explain
+from gostore.experiments.failure_report import Explanation, explain
 from gostore.experiments.replay import Token, replay
 from gostore.experiments.resumable import total_of
 from gostore.experiments.soak import SoakPlan, soak, tallies

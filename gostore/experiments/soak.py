@@ -15,9 +15,9 @@ from typing import Any, Final, Protocol
 
 from gostore.config import DbConfig
 from gostore.core.errors import BadRequest
+from gostore.experiments.code_version import code_hash, commit
 from gostore.experiments.replay import Token
 from gostore.experiments.resumable import Row, read_rows, run_missing
-from gostore.experiments.revision import code_hash, commit
 from gostore.experiments.simulation import Run, run_seed
 from gostore.system.procfs import processors
 

@@ -8,9 +8,9 @@ from unittest.mock import Mock, patch
 
 import pytest
 
+from gostore.experiments.code_version import new_seeds
 from gostore.experiments.files_soak import soak_files
 from gostore.experiments.files_workload import run_files
-from gostore.experiments.revision import new_seeds
 from gostore.services.fs.namespace.tree import Tree
 
 

@@ -7,7 +7,7 @@ import pytest
 from gostore.core.errors import BadRequest
 from gostore.experiments.resumable import append_row, read_rows
 from gostore.experiments.soak import SoakPlan, soak
-from gostore.experiments.sweeps.records import Records
+from gostore.experiments.sweeps.results_file import Records
 
 FIELDS = ("seed", "value")
 ROWS = [{"seed": 1, "value": "a"}, {"seed": 2, "value": [1, {"b": None}]}]

@@ -28,7 +28,7 @@ from pathlib import Path
 import gostore as gs
 from gostore.check import Outcome
 from gostore.core.events import Event
-from gostore.experiments.judge import judge_clients, published_defects
+from gostore.experiments.run_checks import judge_clients, published_defects
 from gostore.experiments.workload import Workload
 
 NODES = 5

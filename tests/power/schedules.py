@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
-from gostore.experiments import judge
+from gostore.experiments import run_checks
 from gostore.faults import Faults, Step, draw, generators, nemesis
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
@@ -122,7 +122,7 @@ def more_faults() -> Iterator[None]:
     more = {"failing_syncs": _failing_syncs, "damage": _damage, "lossy_client": _lossy_client}
     with ExitStack() as stack:
         stack.enter_context(patch.object(nemesis, "WORDS", (*nemesis.WORDS, *more)))
-        stack.enter_context(patch.object(judge, "DISK_ERRORS", (*judge.DISK_ERRORS, "failing_syncs")))
+        stack.enter_context(patch.object(run_checks, "DISK_ERRORS", (*run_checks.DISK_ERRORS, "failing_syncs")))
         for word, function in more.items():
             stack.enter_context(patch.object(Faults, word, function, create=True))
         yield

@@ -13,7 +13,7 @@ from statistics import median
 from typing import Any
 
 from gostore.consensus.tunables import PROFILES
-from gostore.experiments.revision import code_hash
+from gostore.experiments.code_version import code_hash
 from gostore.experiments.soak import SoakPlan, read_tally
 
 ROOT = Path(__file__).resolve().parent.parent.parent

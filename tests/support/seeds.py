@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from gostore.experiments.revision import commit
+from gostore.experiments.code_version import commit
 
 COUNT = 12
 

@@ -13,7 +13,7 @@ from gostore.core.confidence_intervals import median_range, proportion_interval,
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
 from gostore.experiments.sweeps.columns import name_of
-from gostore.experiments.sweeps.runs import (
+from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
     count_proportion_trials,

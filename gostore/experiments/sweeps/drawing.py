@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from gostore.core.confidence_intervals import interval, percentile_of, percentile_range, proportion_interval
 from gostore.core.errors import BadRequest
-from gostore.experiments.sweeps.runs import drop_missing, require_finite, values_of
+from gostore.experiments.sweeps.samples import drop_missing, require_finite, values_of
 from gostore.experiments.sweeps.styles import SeriesStyle
 
 if TYPE_CHECKING:

@@ -1,7 +1,7 @@
 """Plot a sweep's table with confidence intervals, a theoretical curve and published points (``gs.plot``).
 
-:mod:`gostore.experiments.sweeps.runs` selects the runs, and :mod:`gostore.experiments.sweeps.drawing` draws the series.
-The caption states which runs were omitted.
+:mod:`gostore.experiments.sweeps.samples` selects the runs, and :mod:`gostore.experiments.sweeps.drawing` draws the
+series. The caption states which runs were omitted.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import accepted_arguments
 from gostore.experiments.sweeps.columns import is_number, label_of, name_of, setting_of
 from gostore.experiments.sweeps.drawing import DRAW, Curve, check_percentiles
-from gostore.experiments.sweeps.runs import (
+from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
     count_proportion_trials,

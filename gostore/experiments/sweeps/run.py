@@ -24,13 +24,13 @@ from gostore.core import replay_token
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.replay_token import TokenKind
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
-from gostore.experiments.revision import commit
-from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner, seed_everything
+from gostore.experiments.sweeps.fingerprint import source_of
 from gostore.experiments.sweeps.progress import Progress
-from gostore.experiments.sweeps.records import VERSION, Key, Records, key_of, python_of
-from gostore.experiments.sweeps.runs import NODE_FAILURES
-from gostore.experiments.sweeps.sources import source_of
+from gostore.experiments.sweeps.results_file import VERSION, Key, Records, key_of, python_of
+from gostore.experiments.sweeps.samples import NODE_FAILURES
+from gostore.experiments.sweeps.worker import Job, Outcome, load_job_runner, seed_everything
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
@@ -413,7 +413,7 @@ def _outcomes(
     parcel: PickledFunction, jobs: Sequence[Job], processes: int | None, client: Any, timeout_s: float | None
 ) -> Generator[tuple[Job, Outcome | LostJob]]:
     if client is not None:
-        from gostore.experiments.sweeps.elsewhere import run_on_dask
+        from gostore.experiments.sweeps.dask_backend import run_on_dask
 
         yield from run_on_dask(client, parcel, jobs, timeout_s)
     else:

@@ -23,7 +23,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
-from gostore.experiments.sweeps.sources import source_of
+from gostore.experiments.sweeps.fingerprint import source_of
 from gostore.usercode.capture.fingerprint import CodeFingerprint
 
 
@@ -412,7 +412,7 @@ def test_rows_of_another_version_are_named(tmp_path):
 
 def test_numpy_is_seeded_also_for_a_function_that_imports_it_first():
     code = (
-        "from gostore.experiments.sweeps.compute import seed_everything\n"
+        "from gostore.experiments.sweeps.worker import seed_everything\n"
         "seed_everything(3)\nimport numpy\nprint(numpy.random.rand())"
     )
     first, again = (subprocess.run([sys.executable, "-c", code], capture_output=True, check=True) for _ in range(2))

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 import gostore as gs
 from gostore.config import NodeConfig
 from gostore.core.errors import ConfigError, GoStoreError, TooLarge, Unavailable
-from gostore.experiments.judge import converge
+from gostore.experiments.run_checks import converge
 from gostore.services.db.lessons import quorum
 from gostore.services.db.lessons.quorum import Quorum, tag_timestamp
 from gostore.services.db.lessons.timestamp_log import TimestampedEntry

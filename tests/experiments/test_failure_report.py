@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.client.objects import DbHandle
-from gostore.experiments.explain import explain
+from gostore.experiments.failure_report import explain
 from gostore.experiments.replay import Token, replay
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotSupported
-from gostore.experiments.sweeps.compute import Job, Outcome, load_job_runner
+from gostore.experiments.sweeps.worker import Job, Outcome, load_job_runner
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Worker
 from gostore.usercode.capture.pickled_function import PickledFunction

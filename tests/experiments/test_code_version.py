@@ -4,8 +4,8 @@ import os
 import subprocess
 import sys
 
-from gostore.experiments import revision
-from gostore.experiments.revision import NOT_SIMULATED, bytecode_parts
+from gostore.experiments import code_version
+from gostore.experiments.code_version import NOT_SIMULATED, bytecode_parts
 
 SOURCE = '''
 """A module."""
@@ -42,7 +42,7 @@ def names(code, seed):
 
 
 def test_all_processes_give_the_same_name():
-    code = "from gostore.experiments.revision import code_hash; print(code_hash())"
+    code = "from gostore.experiments.code_version import code_hash; print(code_hash())"
     assert names(code, "1") == names(code, "2")
 
 
@@ -60,13 +60,13 @@ def test_the_commit_of_a_package_without_a_checkout(monkeypatch):
     def no_git(*_, **__):
         raise OSError("there is no git")
 
-    monkeypatch.setattr(revision.subprocess, "run", no_git)
-    assert revision.commit.__wrapped__().startswith("version ")
+    monkeypatch.setattr(code_version.subprocess, "run", no_git)
+    assert code_version.commit.__wrapped__().startswith("version ")
 
 
 def test_another_commit_has_other_seeds(monkeypatch):
-    monkeypatch.setattr(revision, "commit", lambda: "9659c0b")
-    some = revision.new_seeds(20)
-    assert (len(some), some) == (20, revision.new_seeds(20))
-    monkeypatch.setattr(revision, "commit", lambda: "9659c0c")
-    assert not set(some) & set(revision.new_seeds(20))
+    monkeypatch.setattr(code_version, "commit", lambda: "9659c0b")
+    some = code_version.new_seeds(20)
+    assert (len(some), some) == (20, code_version.new_seeds(20))
+    monkeypatch.setattr(code_version, "commit", lambda: "9659c0c")
+    assert not set(some) & set(code_version.new_seeds(20))

@@ -7,7 +7,7 @@ from typing import Any
 
 from gostore.check import Outcome, Serializable, check_serializable
 from gostore.core.events import Event
-from gostore.experiments.judge import (
+from gostore.experiments.run_checks import (
     DECLARED_S,
     _counters,
     _run_again,
