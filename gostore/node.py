@@ -18,7 +18,7 @@ from gostore.cluster import RingCache
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus import PROFILES, AdaptiveTunables, RaftTunables
-from gostore.consensus.groups import Groups
+from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource

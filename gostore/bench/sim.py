@@ -38,7 +38,7 @@ from gostore.cluster import RingCache
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus import PROFILES
-from gostore.consensus.groups import Groups
+from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
 from gostore.core.errors import Timeout
 from gostore.env import memory_bytes

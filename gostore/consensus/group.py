@@ -1,6 +1,6 @@
 """One node's replica of a Raft group, with an async interface for proposals, reads and membership changes.
 
-:mod:`gostore.consensus.groups` drives all groups of a node. Usage::
+:mod:`gostore.consensus.multi_raft` drives all groups of a node. Usage::
 
     group = groups.open(number, "shard 3", machine)   # replays the existing log
     group.begin(("n1", "n2", "n3"))                   # the initial replicas; later calls do nothing
@@ -10,7 +10,7 @@
     await group.change(voters, learners, deadline_s)
     group.on_change = ...                             # a callback; see Group
 
-This module identifies members by node name, and the core by replica name; see :mod:`gostore.consensus.replicas`.
+This module identifies members by node name, and the core by replica name; see :mod:`gostore.consensus.replica_names`.
 
 Deadlines are loop times. ``NotOwner`` is a definite error, and its ``details["owner"]`` is the leader or None.
 ``Unavailable`` is definite unless marked otherwise. ``Timeout`` is indefinite: the proposal may still be applied.
@@ -29,13 +29,13 @@ from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.deadlines import fail_future
 from gostore.consensus.journal import TAIL_SIZE_BYTES_MAX, ReplicaJournal
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, Message, Point, Vote
-from gostore.consensus.pieces import fragments
 from gostore.consensus.raft import Raft
 from gostore.consensus.ready import FOLLOWER, LEADER, HardState, ReadState, Ready, Snapshot, Status
+from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.errors import GoStoreError, NotOwner, Timeout, Unavailable
 
 if TYPE_CHECKING:
-    from gostore.consensus.groups import Groups
+    from gostore.consensus.multi_raft import Groups
 
 EARLY_MAX: Final = 16
 """Maximum number of peers whose vote requests are buffered until this node joins the group."""

@@ -38,8 +38,8 @@ import msgpack
 
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.messages import CONFIGURATION, ORIGIN, LogEntry, Point
-from gostore.consensus.pieces import join_fragments
 from gostore.consensus.ready import HardState, RestoredState
+from gostore.consensus.snapshot_fragments import join_fragments
 from gostore.core.errors import Corrupt, NotSupported
 from gostore.storage.disk_errors import START_EMPTY
 from gostore.storage.wal import Record, Wal

@@ -33,8 +33,8 @@ from gostore.config import StorageConfig
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, NOOP, ORIGIN, LogEntry, Point
-from gostore.consensus.pieces import fragments
 from gostore.consensus.ready import HardState
+from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.errors import ConfigError, Corrupt, NotSupported
 from gostore.env import Env
 from gostore.recovery.quorum_loss import open_stopped_nodes

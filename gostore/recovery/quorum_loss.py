@@ -37,8 +37,8 @@ from gostore.config import StorageConfig
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, CONFIGURATION, ORIGIN, LogEntry, Point
-from gostore.consensus.pieces import fragments
 from gostore.consensus.ready import HardState
+from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.env import Env, real_env
 from gostore.recovery import fence

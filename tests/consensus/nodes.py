@@ -11,7 +11,7 @@ from gostore.comm import Endpoint
 from gostore.config import KIB, CommConfig, StorageConfig
 from gostore.consensus import RaftTunables
 from gostore.consensus.group import Group
-from gostore.consensus.groups import Compaction, Groups
+from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.events import Event
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal

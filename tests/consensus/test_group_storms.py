@@ -9,7 +9,7 @@ from collections import Counter
 
 import pytest
 
-from gostore.consensus.groups import Compaction
+from gostore.consensus.multi_raft import Compaction
 from gostore.core.errors import GoStoreError
 from gostore.sim.world import SimNode, World
 

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from gostore.consensus import COMMAND, ORIGIN, Configuration, HardState, LogEntry, Point
 from gostore.consensus import journal as module
 from gostore.consensus.journal import ReplicaJournal
-from gostore.consensus.pieces import FRAGMENT_SIZE_BYTES_MAX, fragments, join_fragments
 from gostore.consensus.ready import RestoredState
+from gostore.consensus.snapshot_fragments import FRAGMENT_SIZE_BYTES_MAX, fragments, join_fragments
 from gostore.core.errors import Corrupt, NotSupported, Unavailable
 from gostore.storage.wal import Record
 

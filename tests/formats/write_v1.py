@@ -27,8 +27,8 @@ from gostore.config import StorageConfig
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, Point
-from gostore.consensus.pieces import fragments
 from gostore.consensus.ready import HardState
+from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.address import Address
 from gostore.env import Env, real_env
 from gostore.recovery import fence

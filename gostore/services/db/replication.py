@@ -18,7 +18,7 @@ from typing import Any, Protocol, TypeVar
 from gostore.cluster.view import View
 from gostore.comm import Reply
 from gostore.consensus import group
-from gostore.consensus.groups import Compaction, Groups
+from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import Slot, declare_slot
 from gostore.env import Env

@@ -11,7 +11,7 @@ from gostore.cluster.watchers import Watchers
 from gostore.comm import Call, Endpoint, Reply, remote, service, wire
 from gostore.comm.wire import ProtocolError
 from gostore.config import NodeConfig
-from gostore.consensus.groups import Compaction, Groups
+from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, PolicyError, Unavailable
 from gostore.core.keyvalue import CommitResult, RequestId, Value, VersionedValue, Write, path_from_wire, read_from_wire
 from gostore.core.policy_slots import PolicySource

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from gostore.cluster.view import View
-from gostore.consensus.groups import Compaction, Groups
+from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.errors import (
     BadRequest,
     Conflict,

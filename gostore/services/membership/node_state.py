@@ -14,7 +14,7 @@ from typing import Any, Final
 from gostore.cluster import NodeState, RingCache, RingSpec, View, replica_of
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
-from gostore.consensus.groups import Groups
+from gostore.consensus.multi_raft import Groups
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.services.membership import decision_rules, swim

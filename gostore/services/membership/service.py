@@ -29,7 +29,7 @@ from gostore.cluster import (
 )
 from gostore.comm import Call, Endpoint, remote, service
 from gostore.config import NodeConfig
-from gostore.consensus.groups import Groups
+from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, NotOwner, PolicyError, Timeout, Unavailable
 from gostore.core.policy_slots import PolicySource

@@ -13,7 +13,7 @@ from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus import PROFILES
-from gostore.consensus.groups import Groups
+from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
 from gostore.core.errors import (
     Forgotten,

@@ -6,7 +6,7 @@ from gostore.cluster import RingCache, View
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
 from gostore.consensus import PROFILES
-from gostore.consensus.groups import Groups
+from gostore.consensus.multi_raft import Groups
 from gostore.services.membership import MembershipService, next_incarnation
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gostore.consensus.configuration import Configuration
-from gostore.consensus.replicas import Replicas
+from gostore.consensus.replica_names import Replicas
 
 
 @pytest.mark.parametrize("former", ["n2", "n2#1"], ids=["of before the marks", "marked"])

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from gostore.consensus.group import SUCCESSOR_TIMEOUTS, Group
-from gostore.consensus.groups import TURN_ENTRIES_MAX, Compaction
+from gostore.consensus.multi_raft import TURN_ENTRIES_MAX, Compaction
 from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, NotOwner, Timeout, Unavailable
 from gostore.sim.world import World
@@ -178,7 +178,7 @@ def test_messages_that_cannot_be_sent_to_one_keep_nobody_else_waiting(
 def test_no_more_is_taken_from_the_cores_than_may_wait_for_the_medium(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gostore.consensus.groups.UNSYNCED_SIZE_BYTES_MAX", 4000)
+    monkeypatch.setattr("gostore.consensus.multi_raft.UNSYNCED_SIZE_BYTES_MAX", 4000)
     cluster = Cluster(world, count=16)
     led = [number for number in range(16) if cluster.wait_leader(number) == "n1"]
     assert len(led) > 3
