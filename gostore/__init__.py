@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from gostore.launch.classroom_join import join
     from gostore.play import play
     from gostore.programs.program import program
-    from gostore.services.user.declare import remote, service
+    from gostore.services.user.decorators import remote, service
     from gostore.sim import simulate
     from gostore.testbed.connect import connect
     from gostore.viz import ClusterView, GraphView, predict
@@ -86,8 +86,8 @@ _HOMES = {
     "predict": "gostore.viz",
     "HashRing": "gostore.cluster",
     "GoStoreError": "gostore.core.errors",
-    "remote": "gostore.services.user.declare",
-    "service": "gostore.services.user.declare",
+    "remote": "gostore.services.user.decorators",
+    "service": "gostore.services.user.decorators",
     "workload": "gostore.workloads.run",
 }
 

@@ -94,7 +94,7 @@ def simulate(
         seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed
     )
     if protocol is None:
-        from gostore.services.user.declare import as_policies
+        from gostore.services.user.decorators import as_policies
         from gostore.sim.cluster import SimCluster
         from gostore.testbed import check_arguments
 
@@ -118,7 +118,7 @@ def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type]
     nodes import those services themselves.
     """
     from gostore.core.errors import PolicyError
-    from gostore.services.user.declare import as_policies
+    from gostore.services.user.decorators import as_policies
     from gostore.services.user.service import import_service_class
     from gostore.testbed.policies import checked_policy
 

@@ -13,7 +13,7 @@ from gostore.usercode.runtime.loader import load_policy
 SLOT_OWNERS = {
     "placement": "gostore.cluster.ring",
     "replication": "gostore.services.db.raft",
-    "service": "gostore.services.user.declare",
+    "service": "gostore.services.user.decorators",
 }
 """Maps each policy slot to the module that declares it. The modules are given by name so that a client imports node
 code only when it needs to.

@@ -12,13 +12,13 @@ from gostore.config import NodeConfig
 from gostore.core.errors import ConfigError, GoStoreError, PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
-from gostore.services.user.declare import SLOT, functions_of, name_of
+from gostore.services.user.decorators import SLOT, functions_of, name_of
 from gostore.usercode.references import load_reference
 from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import load_policy
 
 if TYPE_CHECKING:
-    from gostore.services.user.node import Membership, ServiceNode
+    from gostore.services.user.node_api import Membership, ServiceNode
 
 _SENDABLE: Final[dict[Any, Any]] = {kind.__name__: kind for kind in (int, float, str, bytes, bool, list, dict)}
 """Annotation types, by name, that are checked on a remote function's arguments. Other parameters accept any value."""
@@ -40,7 +40,7 @@ class UserServices:
         if not classes:
             return
         # Import lazily: most nodes have no user-defined services and do not need the client handles.
-        from gostore.services.user.node import InNodeConnection, ServiceNode
+        from gostore.services.user.node_api import InNodeConnection, ServiceNode
 
         connection = InNodeConnection(env, endpoint, config, membership)
         for cls, source in classes:

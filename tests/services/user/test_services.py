@@ -9,7 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, PolicyError
-from gostore.services.user.declare import as_policies
+from gostore.services.user.decorators import as_policies
 
 
 @gs.service("notes")
