@@ -26,7 +26,7 @@ from typing import Any, Final
 from gostore.bench.cases import Case, case, check_peers
 from gostore.bench.processes import read_line, run_module
 from gostore.bench.recovery import recovery_s
-from gostore.bench.stores import OPERATIONS, PEERS, BenchStore, GoStore
+from gostore.bench.store_adapters import OPERATIONS, PEERS, BenchStore, GoStore
 from gostore.core.errors import NotSupported
 
 CLIENTS: Final = (64, 1)

@@ -7,9 +7,9 @@ line, and waits for another line before it exits. Each of the ``clients`` keeps 
 when the reply arrives. All stores get the same load, through the best Python client available for them. Values are
 ``value_size`` random bytes, and there are ``keys`` distinct keys.
 
-The specification has ``kind`` (a key of :data:`~gostore.bench.stores.CLIENTS`), ``at`` (connection details, which
-depend on the kind), ``operation`` (put, get, or fill, which puts every key once), ``clients``, ``seconds``, ``keys``
-and ``value_size``. The result has ``operations``, ``seconds`` and ``latency_ms`` (p50 and p99).
+The specification has ``kind`` (a key of :data:`~gostore.bench.store_adapters.CLIENTS`), ``at`` (connection details,
+which depend on the kind), ``operation`` (put, get, or fill, which puts every key once), ``clients``, ``seconds``,
+``keys`` and ``value_size``. The result has ``operations``, ``seconds`` and ``latency_ms`` (p50 and p99).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from gostore.bench.stores import CLIENTS, Spec
+from gostore.bench.store_adapters import CLIENTS, Spec
 
 
 async def closed_loop(spec: Spec, say: Callable[[Any], None], hear: Callable[[], Awaitable[None]]) -> None:

@@ -1,6 +1,6 @@
 """``gostore bench rpc``: the throughput of calls between two processes, compared with other Python RPC libraries.
 
-One process serves and another calls (:mod:`gostore.bench.libraries`). Each library gets the same payloads, the same
+One process serves and another calls (:mod:`gostore.bench.rpc_adapters`). Each library gets the same payloads, the same
 number of calls in flight and the same time. Rounds alternate between the libraries, so that all see the same noise.
 GoStore does everything that it does in a cluster: packets are encrypted, and each call runs at most once, has a
 deadline and is retransmitted if lost.
@@ -23,7 +23,7 @@ from gostore.core.errors import NotSupported
 
 Result = dict[str, float]
 
-PROGRAM: Final = "gostore.bench.libraries"
+PROGRAM: Final = "gostore.bench.rpc_adapters"
 SECONDS: Final = 3.0
 PEERS: Final = {"aiorpcx": "aiorpcx", "rpyc": "rpyc", "pyzmq": "zmq", "grpc": "grpc", "raw": "msgpack"}
 """Maps each peer's name on the command line to the module that must be installed for it."""

@@ -7,6 +7,8 @@ from typing import Final
 
 # fmt: off
 MOVED_MODULES: Final[dict[str, str]] = {
+    "gostore.bench.libraries": "gostore.bench.rpc_adapters",
+    "gostore.bench.stores": "gostore.bench.store_adapters",
     "gostore.check.answer": "gostore.check.api",
     "gostore.check.counterexample": "gostore.check.linearizability.counterexample",
     "gostore.check.cycles": "gostore.check.txn.cycles",
@@ -359,14 +361,14 @@ MERGED_MODULES: Final[dict[str, str]] = {
 """The module that has taken over the content of each removed module."""
 
 DEFINITIONS: Final[dict[str, str]] = {
-    "gostore.bench.libraries:Endpoints": "gostore.bench.libraries:GoStoreRpc",
-    "gostore.bench.libraries:Raw": "gostore.bench.libraries:RawAsyncio",
+    "gostore.bench.libraries:Endpoints": "gostore.bench.rpc_adapters:GoStoreRpc",
+    "gostore.bench.libraries:Raw": "gostore.bench.rpc_adapters:RawAsyncio",
     "gostore.bench.recovery:CountingMachine": "gostore.bench.recovery:BareShardMachine",
     "gostore.bench.sim:Asker": "gostore.bench.sim:PingProtocol",
     "gostore.bench.sim:world_ms": "gostore.bench.sim:simulation_setup_ms",
-    "gostore.bench.stores:Contender": "gostore.bench.stores:BenchStore",
-    "gostore.bench.stores:fields": "gostore.bench.stores:decode_protobuf_fields",
-    "gostore.bench.stores:packed": "gostore.bench.stores:encode_protobuf_field",
+    "gostore.bench.stores:Contender": "gostore.bench.store_adapters:BenchStore",
+    "gostore.bench.stores:fields": "gostore.bench.store_adapters:decode_protobuf_fields",
+    "gostore.bench.stores:packed": "gostore.bench.store_adapters:encode_protobuf_field",
     "gostore.check.answer:Lines": "gostore.check.api:MultilineText",
     "gostore.check.answer:Told": "gostore.check.api:ViolationSummary",
     "gostore.check.answer:broken": "gostore.check.api:invariant_violation",

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from gostore.bench import db as bench_db
-from gostore.bench import stores
+from gostore.bench import store_adapters
 
 
 class Even:
     """A store all of whose client processes work."""
 
-    name, processes, operations = "redis", stores.PROCESSES, stores.OPERATIONS
+    name, processes, operations = "redis", store_adapters.PROCESSES, store_adapters.OPERATIONS
 
     def specs(self, processes: int) -> list[Any]:
         return [0] * processes
@@ -40,9 +40,11 @@ def test_every_store_gets_all_clients(monkeypatch: pytest.MonkeyPatch, clients: 
         def communicate(self) -> None: ...
 
     monkeypatch.setattr(bench_db.subprocess, "Popen", Load)
-    monkeypatch.setattr(stores, "need_module", lambda *_: None)
+    monkeypatch.setattr(store_adapters, "need_module", lambda *_: None)
     bench_db.measure(Even(), "put", clients)
     assert sum(spec["clients"] for spec in specs) == clients
     specs.clear()
-    bench_db.measure(stores.PySyncObj(None, None), "put", clients)  # type: ignore[arg-type]
-    assert [spec["clients"] for spec in specs] == [clients] * stores.MEMBERS  # one leads, and only that one works
+    bench_db.measure(store_adapters.PySyncObj(None, None), "put", clients)  # type: ignore[arg-type]
+    assert [spec["clients"] for spec in specs] == [
+        clients
+    ] * store_adapters.MEMBERS  # one leads, and only that one works

@@ -1,7 +1,7 @@
 """The echo server and the client of ``gostore bench rpc``, with an adapter for each RPC library.
 
-    python -m gostore.bench.libraries server gostore
-    python -m gostore.bench.libraries client gostore '{"port": 4000, ...}'
+    python -m gostore.bench.rpc_adapters server gostore
+    python -m gostore.bench.rpc_adapters client gostore '{"port": 4000, ...}'
 
 Each library is used as its manual recommends for asyncio, on uvloop where possible. The client is a closed loop: each
 of ``calls`` coroutines keeps one call in flight and starts the next when the reply arrives. The payload is ``size``
