@@ -64,6 +64,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.client.trees": "gostore.client.tree.copy",
     "gostore.client.window": "gostore.client.write_window",
     "gostore.client.writes": "gostore.client.transfer.upload",
+    "gostore.cluster.anchored": "gostore.cluster.classroom_placement",
     "gostore.comm.answers": "gostore.comm.server",
     "gostore.comm.counts": "gostore.comm.counters",
     "gostore.comm.directory": "gostore.comm.peer_directory",

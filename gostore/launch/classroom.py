@@ -1,9 +1,9 @@
 """Classroom clusters: the teacher runs ``gs.classroom()``, and each student's notebook adds a node with a join code.
 
 The teacher's notebook runs the first nodes, called *anchors*. They hold a majority of the replicas of all data
-(:mod:`gostore.cluster.anchored`) and form the masters' group, so no stored data is lost even if all students close
-their laptops at once. A student's node belongs to the student's notebook (:mod:`gostore.launch.classroom_join`) and
-exits with it.
+(:mod:`gostore.cluster.classroom_placement`) and form the masters' group, so no stored data is lost even if all students
+close their laptops at once. A student's node belongs to the student's notebook (:mod:`gostore.launch.classroom_join`)
+and exits with it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from gostore.client.cluster_file import read_record
 from gostore.client.connection import Connection, client_env
 from gostore.client.io_thread import client_thread
 from gostore.client.nodes import ProcessState
-from gostore.cluster.anchored import AnchoredRing
+from gostore.cluster.classroom_placement import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.launch.classroom_code import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
 from gostore.launch.process_cluster import ProcessCluster, weak_callback

@@ -15,7 +15,7 @@ from typing import Any, Final
 from gostore.client.cluster_location import Target
 from gostore.client.io_thread import client_thread
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
-from gostore.cluster.anchored import is_anchor
+from gostore.cluster.classroom_placement import is_anchor
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable
 from gostore.core.sync_wrappers import sync_twin

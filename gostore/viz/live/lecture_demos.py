@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.cluster.anchored import is_anchor
+from gostore.cluster.classroom_placement import is_anchor
 from gostore.cluster.ring import HashRing
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.hlc import stamp_wall_ms

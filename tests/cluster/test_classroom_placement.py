@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gostore.cluster import HashRing, check_placement
-from gostore.cluster.anchored import AnchoredRing, is_anchor
+from gostore.cluster.classroom_placement import AnchoredRing, is_anchor
 
 ANCHORS = [f"n{number}" for number in range(1, 6)]
 STUDENTS = [f"student-{number}" for number in range(30)]
