@@ -201,6 +201,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.recovery.departure": "gostore.recovery.removed_marker",
     "gostore.recovery.former": "gostore.recovery.migrate_primary_backup",
     "gostore.recovery.owner": "gostore.recovery.data_dir_owner",
+    "gostore.services.admin.feed": "gostore.services.admin.event_feed",
     "gostore.services.cls": "gostore.services.membership",
     "gostore.services.cls.admission": "gostore.services.membership.join",
     "gostore.services.cls.arrival": "gostore.services.membership.first_start",

@@ -11,7 +11,7 @@ from gostore.comm import Call, Endpoint, remote
 from gostore.core.errors import BadRequest
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
-from gostore.services.admin.feed import Feed
+from gostore.services.admin.event_feed import Feed
 
 FEEDS_MAX: Final = 16
 """Maximum number of event subscriptions per node. One more subscription evicts the oldest."""

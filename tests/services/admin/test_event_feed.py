@@ -13,8 +13,8 @@ from gostore.comm import Reply
 from gostore.core.address import Address
 from gostore.core.errors import Timeout
 from gostore.core.events import Events
-from gostore.services.admin import feed as module
-from gostore.services.admin.feed import Feed
+from gostore.services.admin import event_feed as module
+from gostore.services.admin.event_feed import Feed
 
 
 class World:
