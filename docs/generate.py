@@ -45,32 +45,31 @@ LIMITS: Final[tuple[tuple[str, str, int], ...]] = (
 
 GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "The store": (
-        "Read this first: what a node is made of, and its clients.",
+        "Read this first: the parts of a node, and its clients.",
         (
-            "", "core", "system", "cluster", "storage", "comm", "consensus", "services/membership", "services/db",
-            "services/db/lessons", "services/fs", "services/fs/rest", "services/admin", "services", "client",
-            "recovery",
+            "", "core", "system", "cluster", "storage", "comm", "consensus", "services", "services/membership",
+            "services/db", "services/fs", "services/admin", "client", "recovery", "compat",
         ),
     ),
     "Your own code": (
-        "How the class of a user gets into the nodes, and what it finds there.",
+        "How a user's class gets to the nodes, and the environment in which it runs there.",
         ("usercode", "protocol", "programs", "recordings", "services/user"),
     ),
-    "Run and break": (
+    "Run and inject faults": (
         "Real and simulated clusters behind one interface, their faults, and the command line.",
         ("testbed", "launch", "sim", "faults", "cli"),
     ),
-    "Judge and search": (
-        "Whether a run kept its promises, and which order of messages breaks them.",
+    "Check": (
+        "Consistency checkers, the model checker, and the game that is built on it.",
         ("check", "explore", "play"),
     ),
-    "See": ("What happened, as tables and pictures.", ("trace", "viz")),
+    "Visualize": ("The events of a run, as tables and diagrams.", ("trace", "viz")),
     "Teach and measure": (
         "Programs that use the rest as any user could.",
-        ("lab", "workloads", "experiments", "experiments/sweeps", "bench"),
+        ("lab", "workloads", "experiments", "bench"),
     ),
 }  # fmt: skip
-"""Heading -> what it is about, and its folders in ``gostore/``."""
+"""The groups of packages: heading -> description and folders in ``gostore/``. Subpackages follow their parent."""
 
 ABOUT_LINES: Final = 100
 """Sizes are rounded to this."""
@@ -253,8 +252,8 @@ def source_map() -> str:
     ]
     files = source_files()
     for heading, (about, folders) in GROUPS.items():
-        lines += ["", f"## {heading}", "", f"{about} {_size(folders)} lines."]
-        for folder in folders:
+        lines += ["", f"## {heading}", "", f"{about} {_size(_with_subpackages(folders))} lines."]
+        for folder in _with_subpackages(folders):
             place = Path("gostore", folder)
             lines += [
                 "",
@@ -275,8 +274,8 @@ def architecture() -> str:
     before, mark, rest = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8").partition(PACKAGES_BEGIN)
     lines = ["", "", "| package | what it is | lines |", "|---|---|--:|"]
     for heading, (about, folders) in GROUPS.items():
-        lines.append(f"| **{heading}** | **{about}** | **{_size(folders)}** |")
-        for folder in folders:
+        lines.append(f"| **{heading}** | **{about}** | **{_size(_with_subpackages(folders))}** |")
+        for folder in _with_subpackages(folders):
             about = _cell(_first_line(ROOT / "gostore" / folder / "__init__.py").partition(". ")[0].rstrip("."))
             about = about if folder else "Composes a node from its settings and its environment"
             lines.append(f"| `{folder or 'gostore'}/` | {about} | {_size([folder])} |")
@@ -285,6 +284,15 @@ def architecture() -> str:
 
 PACKAGES_BEGIN: Final = "<!-- written by docs/generate.py -->"
 PACKAGES_END: Final = "<!-- end -->"
+
+
+def _with_subpackages(folders: Iterable[str]) -> list[str]:
+    """Return the folders, each followed by its subpackages. Those of ``gostore`` and ``services`` are in GROUPS."""
+    package, result = ROOT / "gostore", []
+    for folder in folders:
+        inits = [] if folder in ("", "services") else sorted((package / folder).glob("*/__init__.py"))
+        result += [folder, *(init.parent.relative_to(package).as_posix() for init in inits)]
+    return result
 
 
 def _size(folders: Iterable[str]) -> str:

@@ -1,7 +1,7 @@
 """Lazy imports: a package loads the module behind a name on first use, so that ``import gostore`` is fast.
 
-    __all__ = ["Client", "connect"]
-    __getattr__, __dir__ = lazy(__name__, {"Client": "gostore.client.store_client", "connect": "gostore.client.store_client"})
+    __all__ = ["connect"]
+    __getattr__, __dir__ = lazy(__name__, {"connect": "gostore.testbed.connect"})
 
 Tab completion offers exactly the public names, and the error for an unknown name lists them.
 """

@@ -1,7 +1,7 @@
 """Backward compatibility: keeps the import paths and names of released versions working.
 
 :mod:`gostore.compat.table` maps each old path to its present one. The table is loaded only after an import or an
-attribute lookup has failed, so a program that uses present paths never pays for it. An old module path yields the
+attribute lookup has failed, or by :func:`released_name`, so it costs nothing at start-up. An old module path yields the
 *same* module object as the present path, so that pickles, ``isinstance`` and monkeypatching behave as before.
 """
 
@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import sys
 from functools import partial
-from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
@@ -46,7 +45,9 @@ def old_attribute(module: str, name: str) -> Any:
     """Return the object that ``module.name`` referred to in a released version, or raise ``AttributeError``."""
     # Python itself probes for special names, and for a submodule before it imports it. These probes load no table.
     if (name == "__all__" or not name.startswith("_")) and not _is_submodule(module, name):
-        return import_module("gostore.compat.aliases").resolve(module, name)
+        from gostore.compat.aliases import resolve
+
+        return resolve(module, name)
     raise AttributeError(f"module {module!r} has no attribute {name!r}")
 
 
@@ -54,6 +55,19 @@ def _is_submodule(module: str, name: str) -> bool:
     path = vars(sys.modules[module]).get("__path__") if module in sys.modules else None
     spec = None if path is None else PathFinder.find_spec(f"{module}.{name}", path)
     return spec is not None and spec.loader is not None
+
+
+def released_name(module: str, qualname: str = "") -> tuple[str, str]:
+    """Return the module and qualified name under which a class, function or module was first released.
+
+    Use it for every name that is hashed or sent. Stored fingerprints then stay valid after a move, and source code that
+    is generated for a node still runs on nodes of the last release.
+    """
+    if not str(module).startswith("gostore."):  # A function made by exec may have None as its module.
+        return module, qualname
+    from gostore.compat.aliases import find_released_name
+
+    return find_released_name(module, qualname)
 
 
 def install() -> None:

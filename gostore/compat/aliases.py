@@ -69,12 +69,8 @@ def resolve(module: str, name: str) -> Any:
     raise AttributeError(f"module {module!r} has no attribute {name!r}")
 
 
-def released_name(module: str, qualname: str = "") -> tuple[str, str]:
-    """Return the module and qualified name under which a class, function or module was first released.
-
-    Use it for every name that is hashed or sent. Stored fingerprints then stay valid after a move, and source code that
-    is generated for a node still runs on nodes of the last release.
-    """
+def find_released_name(module: str, qualname: str) -> tuple[str, str]:
+    """Look up the released module and qualified name of a definition; see :func:`gostore.compat.released_name`."""
     name, dot, rest = qualname.partition(".")
     if old := _OLD_DEFINITIONS.get(f"{module}:{name}"):
         old_module, _, old_name = old.partition(":")

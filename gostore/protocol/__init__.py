@@ -58,7 +58,7 @@ def open_programs(
 
     External programs need this because they run in separate processes. Protocol classes are returned unchanged.
     """
-    instances = {id(one): one.opened() if hasattr(one, "open_programs") else one for one in (program, *others.values())}
+    instances = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
     closers = [instance.close for instance in instances.values() if hasattr(instance, "close")]
     return instances[id(program)], {name: instances[id(other)] for name, other in others.items()}, closers
 
@@ -73,7 +73,7 @@ def names_of(program: Runnable, nodes: int) -> list[str]:
 
 def auxiliary_programs(program: Runnable) -> dict[str, Runnable]:
     """Return the auxiliary services that the program needs, by name. Each runs as a protocol on a separate machine."""
-    return program.beside() if hasattr(program, "auxiliary_programs") else {}
+    return program.beside() if hasattr(program, "beside") else {}
 
 
 def refuse_store_options(**options: Any) -> None:

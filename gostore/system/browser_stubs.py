@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from types import TracebackType
 from typing import Any, Final, NoReturn
 
+from gostore.compat import old_attribute
 from gostore.core.errors import NotSupported
 
 INSTEAD: Final = {"launch": "use gs.simulate(...) here", "sweep": "try some seeds of gs.simulate(...) here"}
@@ -32,6 +33,8 @@ def __getattr__(name: str) -> Callable[..., NoReturn]:
     """Return a stub for ``gs.<name>`` that raises :class:`OnlyOnAComputer` when it is called."""
     if name.startswith("_"):
         raise AttributeError(name)
+    if name[0].isupper():  # The old name of a class of this module.
+        return old_attribute(__name__, name)  # type: ignore[no-any-return]
 
     def function(*_: Any, **__: Any) -> NoReturn:
         refuse(name)

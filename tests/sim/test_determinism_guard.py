@@ -52,7 +52,7 @@ def test_forbidden_calls_raise_with_the_stack(what):
         run(culprit, seed=5)
     assert "seed 5" in str(caught.value)
     assert "node client" in str(caught.value)
-    assert "test_guard.py" in str(caught.value)
+    assert "test_determinism_guard.py" in str(caught.value)
 
 
 def test_a_swallowed_error_still_ends_the_run():

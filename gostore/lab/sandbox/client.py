@@ -109,7 +109,8 @@ class SandboxProcess:
         if site.ENABLE_USER_SITE:  # GoStore may be installed in the user's site-packages
             own, environment["PYTHONUSERBASE"] = [], site.getuserbase()
         self._process = subprocess.Popen(
-            [sys.executable, *own, "-P", "-m", "gostore.lab.sandbox.worker"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            [sys.executable, *own, "-P", "-m", "gostore.lab.sandbox.worker"],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             stderr=subprocess.PIPE, env=environment, cwd=os.path.abspath(os.sep), start_new_session=True, bufsize=0,
         )  # fmt: skip
         assert self._process.stdin is not None

@@ -139,7 +139,8 @@ class DbService:
         if legacy and configured == "primary_backup":
             raise ConfigError(
                 f"the data of {self._env.name} were written by primary_backup of an earlier release: stop all nodes, "
-                "run `python -m gostore.recovery.migrate_primary_backup NAME=DATA_DIR ...` with the directories of all, and start again"
+                "run `python -m gostore.recovery.migrate_primary_backup NAME=DATA_DIR ...` "
+                "with the data directories of all nodes, and start again"
             )
         written_by = "primary_backup" if legacy else None
         for name, first in LOGS_FROM.items():

@@ -144,7 +144,6 @@ class Gossip(Generic[E]):
         self._queue: dict[int, _QueuedItem[E]] = {}
         self._turn: list[str] = []
         self._tell_s = math.inf
-        self._told_s = -math.inf
         self._behind: tuple[int, str] | None = None
         self._pull_s = math.inf
         self.counts = dict.fromkeys(("told", "delivered", "duplicates", "stale", "held", "unfit", "pulls"), 0)
@@ -209,7 +208,6 @@ class Gossip(Generic[E]):
                 self._behind = None
         if self._tell_s <= now_s:
             effects += self._tell(peers)
-            self._told_s = now_s
             self._tell_s = now_s + self.tunables.period_s if self._queue else math.inf
         return effects
 

@@ -24,7 +24,7 @@ import typing
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NewType, TypeVar
 
-from gostore.compat.aliases import released_name
+from gostore.compat import released_name
 from gostore.core.errors import PolicyError
 from gostore.usercode.capture.aliases import AliasTable
 from gostore.usercode.capture.factory_values import results_in, substitute_expressions

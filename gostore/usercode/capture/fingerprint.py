@@ -23,7 +23,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
 
-from gostore.compat.aliases import released_name
+from gostore.compat import released_name
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.free_names import names_in
 

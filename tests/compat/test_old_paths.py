@@ -1,0 +1,123 @@
+"""Programs that use the import paths and names of a release keep working, and nothing in the repository needs them."""
+
+import importlib
+import pickle
+import re
+import runpy
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.compat.table import DEFINITIONS, MERGED_MODULES, MOVED_MODULES
+from gostore.core import hlc
+from gostore.core.hlc import NodeHybridClock
+from gostore.testbed.connect import connect
+from gostore.usercode.capture.fingerprint import CodeFingerprint
+from gostore.usercode.capture.from_object import policy_source
+
+ROOT = Path(__file__).parents[2]
+GENERATOR = runpy.run_path(str(ROOT / "tests" / "formats" / "write_table.py"))
+OLD_MODULES = MOVED_MODULES | MERGED_MODULES
+
+
+def run_python(*arguments):
+    result = subprocess.run([sys.executable, *arguments], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+def test_the_table_is_up_to_date():
+    text, missing = GENERATOR["generate"]({})
+    assert missing == [], "see tests/formats/write_table.py"
+    assert text == GENERATOR["TABLE"].read_text(encoding="utf-8"), "run python tests/formats/write_table.py"
+
+
+def test_every_released_module_has_every_released_name():
+    released = GENERATOR["released_names"]()
+    assert len(released) > 550
+    for path, names in released.items():
+        module = importlib.import_module(path)
+        for name in (entry.lstrip("+") for entry in names):
+            value = getattr(module, name)
+            if moved := DEFINITIONS.get(f"{path}:{name}"):
+                home, _, new_name = moved.partition(":")
+                assert value is vars(importlib.import_module(home))[new_name], f"{path}:{name}"
+
+
+@pytest.mark.parametrize(
+    "program",
+    [
+        "import gostore.explore.deeds; assert gostore.explore.deeds.deed.__name__ == 'describe_step'",
+        "from gostore.explore import deeds; from gostore.explore.diagnosis import step_text; assert deeds is step_text",
+        "from gostore.comm.calls import Shelf, ReplyCache; assert Shelf is ReplyCache",
+        "from gostore.comm.calls import *; assert Shelf is ReplyCache",
+        "from gostore.viz.spacetime import *; assert callable(space_time)",
+        "from gostore.explore.search import Search, base; assert Search is base.Search",
+        "import gostore.services.cls.swim as old, gostore.services.membership.swim as new; assert old is new",
+        "import gostore as gs; assert gs.connected.connect is gs.connect; assert gs.lab.remote.RemoteProgram",
+        "from gostore import fence; from gostore.recover import examine, opened; assert fence.Fence",
+    ],
+)
+def test_each_form_of_import_works_in_a_new_process(program):
+    run_python("-W", "error", "-c", program)
+
+
+def test_an_old_path_can_be_run_as_a_program():
+    assert run_python("-m", "gostore.recovery.former") == "0 shards converted\n"
+
+
+def test_an_old_pickle_loads():
+    assert pickle.loads(b"cgostore.core.stamps\nNodeStamps\n.") is NodeHybridClock
+
+
+def test_unknown_names_still_fail():
+    with pytest.raises(ModuleNotFoundError, match="gostore.explore.nothing"):
+        importlib.import_module("gostore.explore.nothing")
+    with pytest.raises(AttributeError, match="'gostore.core.hlc' has no attribute 'nothing'"):
+        _ = hlc.nothing
+
+
+def test_a_program_with_present_paths_never_loads_the_table():
+    program = """
+import sys, gostore as gs, gostore.cli, gostore.launch.process_cluster, gostore.node
+with gs.simulate(1) as cluster:
+    cluster.fs.write_sync("/a", b"a")
+print([name for name in sys.modules if name.startswith("gostore.compat")])
+"""
+    assert run_python("-c", program) == "['gostore.compat']\n"
+
+
+def test_a_fingerprint_does_not_change_when_gostore_moves_what_the_user_imports():
+    """Otherwise a sweep would compute all rows again. The digest is that of commit e26c4e0."""
+    assert CodeFingerprint(connect, hlc, NodeHybridClock).digest == "8ae2f456b4c28ae2f456b4c2"
+
+
+def test_generated_source_imports_what_nodes_of_the_last_release_have():
+    class Clocked:
+        def on_request(self, request):
+            return [hlc.__name__, NodeHybridClock.__name__]
+
+    source = policy_source(Clocked).source
+    assert "import gostore.core.stamps as hlc\n" in source
+    assert "from gostore.core.stamps import NodeStamps as NodeHybridClock\n" in source
+    with gs.simulate(1, protocol=Clocked) as cluster:
+        assert cluster.ask_sync("n1", "names") == ["gostore.core.hlc", "NodeHybridClock"]
+
+
+def test_nothing_in_the_repository_uses_an_old_module_path():
+    present = GENERATOR["present_names"]()
+    old_path = re.compile(rf"\b({'|'.join(re.escape(old) for old in OLD_MODULES if old not in present)})\b")
+    released = ("tests/compat/", "tests/formats/", "tests/usercode/released/", "gostore/compat/table.py")
+    files = [*ROOT.glob("*.md"), *ROOT.glob("*.toml")]
+    for folder in ("gostore", "tests", "docs", "labs", "notebooks"):
+        files += [file for file in (ROOT / folder).rglob("*") if file.suffix in (".py", ".md", ".ipynb", ".toml")]
+    uses = [
+        (file.name, match[0])
+        for file in files
+        if not file.relative_to(ROOT).as_posix().startswith(released) and ".ipynb_checkpoints" not in file.parts
+        for match in old_path.finditer(file.read_text(encoding="utf-8"))
+    ]
+    assert uses == []
