@@ -252,8 +252,8 @@ def source_map() -> str:
     ]
     files = source_files()
     for heading, (about, folders) in GROUPS.items():
-        lines += ["", f"## {heading}", "", f"{about} {_size(_with_subpackages(folders))} lines."]
-        for folder in _with_subpackages(folders):
+        lines += ["", f"## {heading}", "", f"{about} {_size(with_subpackages(folders))} lines."]
+        for folder in with_subpackages(folders):
             place = Path("gostore", folder)
             lines += [
                 "",
@@ -274,8 +274,8 @@ def architecture() -> str:
     before, mark, rest = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8").partition(PACKAGES_BEGIN)
     lines = ["", "", "| package | what it is | lines |", "|---|---|--:|"]
     for heading, (about, folders) in GROUPS.items():
-        lines.append(f"| **{heading}** | **{about}** | **{_size(_with_subpackages(folders))}** |")
-        for folder in _with_subpackages(folders):
+        lines.append(f"| **{heading}** | **{about}** | **{_size(with_subpackages(folders))}** |")
+        for folder in with_subpackages(folders):
             about = _cell(_first_line(ROOT / "gostore" / folder / "__init__.py").partition(". ")[0].rstrip("."))
             about = about if folder else "Composes a node from its settings and its environment"
             lines.append(f"| `{folder or 'gostore'}/` | {about} | {_size([folder])} |")
@@ -286,7 +286,7 @@ PACKAGES_BEGIN: Final = "<!-- written by docs/generate.py -->"
 PACKAGES_END: Final = "<!-- end -->"
 
 
-def _with_subpackages(folders: Iterable[str]) -> list[str]:
+def with_subpackages(folders: Iterable[str]) -> list[str]:
     """Return the folders, each followed by its subpackages. Those of ``gostore`` and ``services`` are in GROUPS."""
     package, result = ROOT / "gostore", []
     for folder in folders:

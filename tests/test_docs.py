@@ -149,7 +149,7 @@ def test_the_map_names_every_source_file(generate: Any) -> None:
 
 def test_every_package_has_its_group(generate: Any) -> None:
     """``GROUPS`` in ``docs/generate.py`` has each folder with source files; add yours there."""
-    named = [folder for _, folders in generate.GROUPS.values() for folder in folders]
+    named = [folder for _, folders in generate.GROUPS.values() for folder in generate.with_subpackages(folders)]
     there = {str(file.parent.relative_to("gostore")).strip(".") for file in generate.source_files()}
     assert sorted(named) == sorted(there)
     table = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8").partition(generate.PACKAGES_BEGIN)[2]

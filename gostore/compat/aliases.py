@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict
+from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
@@ -39,7 +40,9 @@ class _AliasLoader:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[module.__name__] = import_module(self._present)
+        present = sys.modules[module.__name__] = import_module(self._present)
+        # The modules that were loaded before the finder was installed lack the fallback.
+        vars(present).setdefault("__getattr__", partial(resolve, self._present))
 
     def get_code(self, name: str) -> CodeType:
         """Return the present module's code, for ``python -m OLD.PATH``."""

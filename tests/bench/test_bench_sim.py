@@ -11,7 +11,7 @@ from gostore.cli import main
 
 def test_what_takes_long_is_measured_on_request(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, measured in {
-        "run_rate": (10.0, 5.0), "swim_rate": 48_000.0, "protocol_rate": 37_800.0, "world_ms": 10.0,
+        "run_rate": (10.0, 5.0), "swim_rate": 48_000.0, "protocol_rate": 37_800.0, "simulation_setup_ms": 10.0,
         "memory_growth_mb": 4.0, "members_idle": (70.0, 90.0),
     }.items():  # fmt: skip
         monkeypatch.setattr(bench_sim, name, lambda *_, measured=measured, **__: measured)

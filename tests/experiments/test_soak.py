@@ -25,7 +25,7 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Runs are pretended; the seeds that were run."""
     ran: list[int] = []
 
-    def pretend(seed: int, plan: SoakPlan) -> dict[str, Any]:
+    def pretend(seed: int, plan: SoakPlan, *, hashed: bool) -> dict[str, Any]:
         ran.append(seed)
         return line(module.commit(), seed, plan, code=module.code_hash())
 

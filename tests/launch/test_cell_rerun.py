@@ -26,11 +26,17 @@ def run(cell):
     result = shell.run_cell(cell, store_history=True)
     assert result.success, cell
 
+def is_running(process):
+    try:
+        return process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
+
 def nodes(wanted):
     "How many launchers are left, once there are as many as wanted, or after long."
     deadline = time.monotonic() + 20
     while True:
-        found = [c for c in psutil.Process().children() if c.status() != psutil.STATUS_ZOMBIE]
+        found = [c for c in psutil.Process().children() if is_running(c)]
         if len(found) == wanted or time.monotonic() > deadline:
             return len(found)
         time.sleep(0.05)

@@ -119,7 +119,7 @@ def test_a_failure_is_a_row_and_can_be_repeated_here():
     assert table.loc[2, "error"].startswith("SystemExit: enough")
     with pytest.raises(ValueError, match="5 nodes are too many"):
         gs.rerun(fails, table.loc[1])
-    with pytest.raises(BadRequest, match="not the token"):
+    with pytest.raises(BadRequest, match="describes a run of `gostore sim`"):
         gs.rerun(fails, "gs1.abc")
 
 

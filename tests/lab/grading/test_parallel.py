@@ -23,7 +23,7 @@ from pathlib import Path
 
 from gostore.lab import check
 
-LOG = (Path(__file__).parents[1] / "log")
+LOG = Path(__file__).with_name("log")
 
 
 def note(what):
