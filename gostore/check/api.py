@@ -84,10 +84,11 @@ class Answer:
         return self.run.turning_point(self.model)
 
     def situations(self) -> Any:
-        """Report which of the situations that trigger common bugs occurred in this run, and which never did.
+        """Report which conditions that trigger common bugs occurred in this run, and which never did.
 
-        For example, a class that forgets its vote passes every run without a power cut. In a notebook, each situation
-        has a button that makes it happen. Raises :class:`BadRequest` if no cluster recorded the history.
+        For example, a protocol class that forgets its vote passes every run without a power cut. In a notebook, each
+        condition has a button that makes it happen. Raises :class:`BadRequest` if no protocol cluster recorded the
+        history.
         """
         if self.run is None or not hasattr(self.run, "situations"):
             raise BadRequest("situations() needs the run of a protocol class; use gs.check(cluster, model)")

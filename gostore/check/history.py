@@ -160,7 +160,7 @@ class History:
         self._finish(operation, Outcome.INFO, result, error, time_s)
 
     def raised(self, operation: Operation, error: BaseException) -> None:
-        """Record an exception: ``fail`` for a definite error of GoStore, otherwise ``info``."""
+        """Record that an operation raised: ``fail`` if the error rules out any effect, otherwise ``info`` (unknown)."""
         definite = isinstance(error, GoStoreError) and error.definite
         self._finish(operation, Outcome.FAIL if definite else Outcome.INFO, None, error_text(error), None)
 

@@ -60,9 +60,10 @@ def read_schedule(schedule: Any) -> list[PlannedStep]:
 
 
 async def perform(cluster: Any, steps: Sequence[PlannedStep], poll: str = "") -> None:
-    """Run the steps in a simulated cluster. ``poll`` names a request that is sent to every node periodically.
+    """Run the timed requests and faults of a scripted scenario in a simulated cluster.
 
-    Raises a :class:`BadRequest` that names the step.
+    ``poll`` names a request that is sent to every node periodically. Raises a :class:`BadRequest` that names the step
+    that cannot be run.
     """
     try:
         await _perform(cluster, steps, poll)

@@ -1,4 +1,7 @@
-"""Validates the user-defined classes for the store's policy slots before any node is started."""
+"""Validates user-defined policy classes before any node is started.
+
+A policy class fills a *slot*: a replaceable part of the store, such as placement or replication.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +24,18 @@ code only when it needs to.
 
 
 def checked_policies(policies: Mapping[str, type]) -> dict[str, Any]:
-    """Validate each slot's class and serialize it for a node's configuration. Raises like :func:`checked_policy`."""
+    """Validate the class for each replaceable part of the store (slot), and serialize it for a node's configuration.
+
+    Returns the serialized classes by slot name. Raises a :class:`PolicyError` that names the faulty line.
+    """
     return {slot: checked_policy(slot, policy).to_wire() for slot, policy in policies.items()}
 
 
 def checked_policy(slot: str, cls: type) -> PolicySource:
-    """Return the source of a policy class, after checking that it compiles and conforms to the slot.
+    """Return the source of a policy class, after checking that it compiles and has the required interface.
 
-    Raises a :class:`PolicyError` that names the faulty line.
+    ``slot`` names the part of the store that the class replaces, such as ``replication``. Raises a :class:`PolicyError`
+    that names the faulty line.
     """
     if slot.startswith("service:"):
         slot = "service"

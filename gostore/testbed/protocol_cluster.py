@@ -197,9 +197,9 @@ class ProtocolCluster(Cluster):
     recording_sync = sync_twin(recording)
 
     def situations(self, check: Any = None) -> Any:
-        """Report which situations occurred in this run and which never did.
+        """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.
 
-        ``check`` is the property that the class must satisfy, as for ``gs.check``.
+        ``check`` is the property that the user's protocol class must satisfy, as for ``gs.check``.
         """
         return load_view("situations_of", "situations")(self, check)
 

@@ -83,7 +83,7 @@ class Testbed(Cluster):
         return str(life)
 
     def _trouble(self) -> str:
-        """Describe the policy exception that blocks progress, or return an empty string if there is none."""
+        """Describe the exception in a policy class (such as placement) that blocks progress; "" if there is none."""
         failing = [name for name in self.nodes if name in self._policy_failures and self.life_of(name).answers]
         return f"a policy fails at {', '.join(failing)}: {self._policy_failures[failing[0]][1]}" if failing else ""
 
@@ -171,9 +171,10 @@ class Testbed(Cluster):
     # other operations
 
     async def install(self, slot: str, policy: type | None, timeout_s: float = READY_TIMEOUT_S) -> None:
-        """Install a class in a policy slot of all nodes, while the cluster is running. None restores the default.
+        """Replace a part of the store with the class ``policy`` on all nodes, while the cluster is running.
 
-        Raises a :class:`PolicyError` that shows the faulty line; nothing is changed then.
+        ``slot`` names the part, such as ``placement``. A ``policy`` of None restores the default. Raises a
+        :class:`PolicyError` that shows the faulty line; nothing is changed then.
         """
         wire = None if policy is None else policy_source(policy).to_wire()
         reply = await self._connected().call("admin", "install", slot, wire, timeout_s=timeout_s)

@@ -92,7 +92,10 @@ class Causality:
         return len(self.events)
 
     def position(self, event: Event) -> int:
-        """Return the event's index in causal stamp order. Raises :class:`BadRequest` if the event is unknown."""
+        """Return the event's index in ``events``, a total order that is consistent with happened-before.
+
+        Raises :class:`BadRequest` if the event is unknown.
+        """
         index = self._index.get(key_of(event))
         if index is None:
             raise BadRequest(
@@ -111,7 +114,7 @@ class Causality:
         return None if index == NONE else self.events[index]
 
     def past(self, event: Event, *others: Event) -> list[Event]:
-        """Return the causal past of the given events, excluding those events themselves, in causal stamp order."""
+        """Return the causal past of the given events, excluding those events themselves, with causes before effects."""
         starts = [self.position(target) for target in (event, *others)]
         reached = dict.fromkeys(index for start in starts for index in self._walk(start, NONE))
         return [self.events[index] for index in sorted(reached) if index not in starts]
@@ -133,7 +136,7 @@ class Causality:
         return reached
 
     def clocks(self) -> Iterator[tuple[Event, dict[str, int]]]:
-        """Yield each event, in causal stamp order, with its vector clock (node -> number of that node's events).
+        """Yield each event, causes before effects, with its vector clock (node -> number of that node's events).
 
         Nodes with no event in the causal past are omitted from a clock. Takes O(events x nodes) time.
         """
@@ -185,7 +188,7 @@ class _CauseResolver:
         return fitting[-1] if fitting else None
 
     def forget(self, event: Event) -> None:
-        """Ignore the cause of this event from now on."""
+        """Treat this event as having no cause from now on, which breaks a cycle of causes in a damaged journal."""
         self._forgotten[key_of(event)] = None
 
 

@@ -64,7 +64,7 @@ class EventBuffer:
             self._added += 1
 
     def trim(self) -> None:
-        """Free the memory of unread entries beyond the limit."""
+        """Free the memory of unread messages older than the latest ``size_max``, once enough have accumulated."""
         if len(self._unread) > SLACK * self.size_max * _WIDTH:
             with _lock:
                 self._take(len(self._unread) - self.size_max * _WIDTH, ())
@@ -85,7 +85,10 @@ class EventBuffer:
             return tuple(self._events)
 
     def latest(self, count: int, fits: Callable[[Event], bool]) -> list[Event]:
-        """Return the last ``count`` events that satisfy ``fits``, oldest first. Earlier messages stay unconverted."""
+        """Return the last ``count`` events that satisfy ``fits``, oldest first.
+
+        Messages older than these stay in their compact form; no :class:`Event` objects are built for them.
+        """
         matching: list[Event] = []
         with _lock:
             unread = map(self._read_at, reversed(range(0, len(self._unread), _WIDTH)))

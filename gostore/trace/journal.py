@@ -138,7 +138,7 @@ class Journal(SyncTwins):
         self._feeds = {key: feed for key, feed in self._feeds.items() if key[1] != node}
 
     def append(self, event: Event) -> None:
-        """Add an event that was published here, such as a fault."""
+        """Add a single event, such as a fault that this program injected, and notify the subscribers."""
         self._kept.add(event)
         for subscriber in self._callbacks[event.kind]:
             subscriber(event)
@@ -234,7 +234,10 @@ class Journal(SyncTwins):
         return self.causality().happens_before(a, b)
 
     def causal_past(self, event: Event) -> list[Event]:
-        """Return all events that happened before ``event``, in causal stamp order. Raises :class:`BadRequest`."""
+        """Return all events that happened before ``event``, with causes before effects.
+
+        Raises :class:`BadRequest` if the event is not in the journal.
+        """
         return self.causality().past(event)
 
     def select(
@@ -247,8 +250,8 @@ class Journal(SyncTwins):
     ) -> list[Event]:
         """Return the events that match the kinds, nodes, categories and ``since_s <= time_s <= until_s``.
 
-        None means no restriction. The result is in causal stamp order. Raises :class:`BadRequest` for an unknown kind
-        or category.
+        None means no restriction. The order is consistent with happened-before, and otherwise follows the timestamps.
+        Raises :class:`BadRequest` for an unknown kind or category.
         """
         causality = self.causality()
         indexes = select_indexes(causality, kinds, nodes, categories, since_s, until_s)

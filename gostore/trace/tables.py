@@ -17,12 +17,13 @@ COLUMNS: Final = ("stamp", "time_s", "node", "seq", "kind", "category", "id", "c
 
 
 def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False) -> Any:
-    """Return the events at the indexes ``chosen`` of causal stamp order as a ``pandas.DataFrame``, one per row.
+    """Return the events at the indexes ``chosen`` of ``causality.events`` as a ``pandas.DataFrame``, one per row.
 
-    The index ``order`` is the event's position among all events of the journal, so two tables of one journal can be
-    joined and compared. ``stamp`` is the hybrid logical timestamp, unsigned. ``time_s`` is the event loop's time in
-    seconds. ``id`` and ``cause`` are pairs (node, number); an event's ``cause`` equals the ``id`` of the event that
-    caused it. The remaining columns are the fields of the kinds, with ``None`` where a kind has no such field.
+    The index ``order`` is the event's position among all events of the journal, in a total order that is consistent
+    with happened-before, so two tables of one journal can be joined and compared. ``stamp`` is the hybrid logical
+    timestamp, unsigned. ``time_s`` is the event loop's time in seconds. ``id`` and ``cause`` are pairs (node, number);
+    an event's ``cause`` equals the ``id`` of the event that caused it. The remaining columns are the fields of the
+    kinds, with ``None`` where a kind has no such field.
 
     If ``plain`` is true, each column has a single type: values other than numbers and strings become JSON, and so do
     numbers in a column that also has strings. Raises :class:`NotSupported` if pandas is not installed.

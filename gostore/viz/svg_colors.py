@@ -63,7 +63,8 @@ def printable(text: str) -> str:
 def ink(look: str) -> str:
     """Return the SVG attributes for an element with the space-separated CSS classes ``look``.
 
-    A class is the name of a fill colour, ``s-`` plus the name of a stroke colour, or a key of ``_MORE``.
+    A class is the name of a fill colour, ``s-`` plus the name of a stroke colour, or the name of a font or dash style,
+    such as ``title`` or ``dots``.
     """
     out = [f'class="{look}"']
     for word in look.split():

@@ -163,9 +163,10 @@ def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -
 def check_key(
     model: Model, operations: list[Operation], budget: Budget, *, explained: bool = True, share: int = 1
 ) -> KeyVerdict:
-    """Check whether the operations of one key are linearizable. ``operations`` must not be empty.
+    """Check whether the operations of one key are linearizable, and return the verdict.
 
-    With ``explained``, a violation is shrunk to a counterexample, on the usual budget for that divided by ``share``.
+    ``operations`` must not be empty. With ``explained``, a violation is shrunk to a counterexample. Shrinking has its
+    own budget of steps, which is divided by ``share``.
     """
     key = operations[0].key
     problem = Problem.of(model, operations)

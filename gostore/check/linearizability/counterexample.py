@@ -105,8 +105,8 @@ class Counterexample:
 def explain(key: Any, problem: Problem, stuck: int, budget: Budget) -> Counterexample:
     """Shrink the non-linearizable ``problem`` of one key to a counterexample.
 
-    ``stuck`` is the index of the first required operation that the failed search never placed (:attr:`Search.deepest`).
-    ``budget`` bounds the work; with an empty budget, the counterexample contains all operations of the prefix.
+    ``stuck`` is the index of the first completed operation that the failed search could not linearize
+    (:attr:`Search.deepest`). ``budget`` bounds the work; with an empty budget, the operations are not minimized.
     """
     problem = _shortest_prefix(problem, stuck, budget)
     best: Counterexample | None = None
@@ -153,7 +153,7 @@ def _probe(problem: Problem, starts: Sequence[Configuration], operations: int, l
 
 
 def _prefix(problem: Problem, last: int) -> Problem:
-    """Return the problem as it was when item ``last`` returned. Operations that were still running become open."""
+    """Return the search problem cut off at the return of item ``last``; running operations get unknown outcomes."""
     end = problem.items[last].returned
     running = [item for item in problem.items[last + 1 :] if item.invoked < end]
     opened = [(group.call, invoked) for group in problem.open for invoked in group.invoked if invoked < end]
@@ -163,7 +163,11 @@ def _prefix(problem: Problem, last: int) -> Problem:
 
 
 def _cuts(items: Sequence[Item]) -> Iterator[int]:
-    """Yield candidate start indices of the window: quiescent cuts (latest first), others in a long history, then 0."""
+    """Yield the indices at which a counterexample may start, so that the earlier operations can be left out.
+
+    Quiescent points, at which no operation is running, come first, latest first. A long history also gets a few other
+    points. The last index is 0.
+    """
     count = len(items)
     earliest, tried = items[-1].invoked, 0
     for cut in range(count - 1, max(count - WINDOW_MAX, 0), -1):
@@ -180,7 +184,10 @@ def _cuts(items: Sequence[Item]) -> Iterator[int]:
 
 
 def _starts(problem: Problem, cut: int, left: Budget) -> list[Configuration]:
-    """Return every reachable configuration at the cut, or an empty list if the budget does not suffice."""
+    """Return every search configuration that is reachable by linearizing the first ``cut`` completed operations.
+
+    The list is empty if the budget ``left`` does not suffice.
+    """
     if cut == 0:
         return [problem.start]
     probe = left.part(left.steps // 3)
@@ -192,9 +199,9 @@ def _starts(problem: Problem, cut: int, left: Budget) -> list[Configuration]:
 
 
 def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Budget) -> tuple[list[int], bool]:
-    """Shrink the window that starts at ``cut`` by lifting the constraints of irrelevant operations.
+    """Minimize the operations from index ``cut`` on by delta debugging: drop reads, and make other operations optional.
 
-    Return the indices of the items that still cause the violation, and whether that set is known to be minimal.
+    Return the indices of the operations that still cause the violation, and whether that set is known to be minimal.
     """
     window = problem.items[cut:]
     lifted = [_lifted(problem.model, item) for item in window]
@@ -222,7 +229,7 @@ def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Bud
 
 
 def _lifted(model: Model, item: Item) -> Item:
-    """Return the item with its constraint lifted: a read is dropped, and any other operation becomes optional."""
+    """Return the operation relaxed so that it constrains nothing: a read is dropped, and any other becomes optional."""
     if item.call.reads:
         return replace(item, call=replace(item.call, rank=0), dropped=True)
     return _optional(model, item)

@@ -144,7 +144,10 @@ class Problem:
 
 
 def open_classes(calls: Iterable[tuple[Call, int]]) -> list[OpenClass]:
-    """Group (call, invocation position) pairs by call. Open reads constrain nothing and are omitted."""
+    """Group operations with unknown outcomes, given as (call, invocation position), by call.
+
+    Reads are omitted, because a read without a result constrains nothing.
+    """
     groups: dict[Call, list[int]] = {}
     for call, invoked in calls:
         if not call.reads:
@@ -153,7 +156,7 @@ def open_classes(calls: Iterable[tuple[Call, int]]) -> list[OpenClass]:
 
 
 class Search:
-    """A depth-first search for a linearization, which ends when the first ``upto`` required operations are placed."""
+    """A depth-first search for a linearization, which ends once the first ``upto`` completed operations are ordered."""
 
     def __init__(self, problem: Problem, budget: Budget, *, upto: int | None = None, every: bool = False) -> None:
         self.model = problem.model
@@ -216,7 +219,7 @@ class Search:
         return True
 
     def _place_reads(self, first: int, mask: int, state: State, used: tuple[int, ...]) -> Configuration:
-        """Place every read that matches the current state, and return the resulting configuration."""
+        """Append every eligible read that matches the state to the linearization, and return the new configuration."""
         step = self.model.step
         items = self.items
         placed = True
@@ -234,7 +237,10 @@ class Search:
         return (first, mask, state, used)
 
     def _successors(self, configuration: Configuration) -> list[Configuration]:
-        """Return the next configurations, most promising first: in order of return, with open operations last."""
+        """Return the configurations that result from linearizing one more operation, most promising first.
+
+        Completed operations are tried in order of return, and those with unknown outcomes last.
+        """
         first, mask, state, used = configuration
         step = self.model.step
         items = self.items
@@ -267,6 +273,9 @@ class Search:
 
 
 def _normal(first: int, mask: int) -> tuple[int, int]:
-    """Advance ``first`` past the operations that ``mask`` marks as placed, and return the new (first, mask)."""
+    """Advance the index ``first`` past the operations that are already linearized, and return the new (first, mask).
+
+    Bit i of ``mask`` is set if operation ``first + i`` is linearized.
+    """
     ones = (~mask & (mask + 1)).bit_length() - 1
     return first + ones, mask >> ones

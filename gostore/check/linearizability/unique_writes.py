@@ -274,7 +274,10 @@ def _evidence(version: Version, followers: Mapping[Version, Sequence[Version]]) 
 
 
 def _check_blocks(blocks: Sequence[Sequence[Version]]) -> None:
-    """Raise :class:`_ContradictionError` if the blocks cannot be ordered consistently with real time."""
+    """Raise :class:`_ContradictionError` if the blocks cannot be ordered consistently with real time.
+
+    A block is a chain of writes, each with its reads, that no other operation can interrupt in a linearization.
+    """
     spans: list[tuple[int, int, int]] = []
     for number, block in enumerate(blocks):
         _check_inside(block)
@@ -296,7 +299,7 @@ def _check_blocks(blocks: Sequence[Sequence[Version]]) -> None:
 
 
 def _check_inside(block: Sequence[Version]) -> None:
-    """Raise :class:`_ContradictionError` if real time contradicts the order of the operations within a block.
+    """Raise :class:`_ContradictionError` if real time contradicts the order within a chain of consecutive versions.
 
     Each write must precede its reads, and those must precede the next write.
     """

@@ -244,10 +244,9 @@ class TimedTransaction(Protocol):
 
 
 def real_time(transactions: Sequence[TimedTransaction]) -> Iterator[tuple[int, int]]:
-    """Yield index pairs (a, b) such that transaction a returned before transaction b was invoked.
+    """Yield index pairs (a, b) such that transaction a committed and returned before transaction b was invoked.
 
-    The transitive closure of the pairs is the real-time order. Pairs start only at the returned transactions that
-    precede no other returned one (``latest``); the rest follows by transitivity.
+    The transitive closure of the pairs is the real-time order. Pairs that follow by transitivity are omitted.
     """
     moments = [(t.invoked, False, node) for node, t in enumerate(transactions)]
     moments += [

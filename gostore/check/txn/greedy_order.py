@@ -127,7 +127,10 @@ class GreedyOrderSearch:
         return (return_position(txn) if txn.writes else -1, number)
 
     def _busy(self, number: int) -> FrozenValue:
-        """Return a register that this transaction writes and others have yet to read, or :data:`NOTHING_BUSY`."""
+        """Return a register that the transaction cannot write yet, as others must first read its current value.
+
+        The result is :data:`NOTHING_BUSY` if there is no such register.
+        """
         for key in self._sources.txns[number].writes:
             value = self._writer.get(key)
             own = self._sources.source.get((number, key), NOTHING_BUSY) == value

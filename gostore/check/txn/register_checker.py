@@ -66,8 +66,8 @@ def check_registers(
 def _first_values(txns: Sequence[Txn]) -> list[Any]:
     """Return the candidates for the registers' initial value.
 
-    An empty value that was read but never written is the only candidate. Otherwise the candidates are None and every
-    empty value that was read.
+    An empty value (such as None, 0 or "") that was read but never written is the only candidate. Otherwise the
+    candidates are None and every empty value that was read.
     """
     written = {access for txn in txns for access in (*txn.writes.items(), *txn.passing)}
     read = {access for txn in txns for access in txn.reads.items()}
@@ -116,7 +116,10 @@ class _RegisterChecker:
         )
 
     def _replay(self, after: Order) -> bool:
-        """Return whether greedy execution under the constraints ``after`` succeeds on a third of the steps left."""
+        """Return whether greedy execution finds a serial order that satisfies the constraints ``after``.
+
+        The attempt may use a third of the remaining step budget.
+        """
         left = self._steps
         self._steps //= 3
         allowance = self._steps

@@ -46,7 +46,7 @@ class AnimationFrames:
 
 
 def frame_signature(picture: Picture) -> list[Any]:
-    """Return a picture's headline and node states. Two pictures that differ in these become separate frames."""
+    """Return the headline, node states and master of a cluster's view model, to compare animation frames."""
     return [picture["story"]["head"], *([node["id"], node["state"], node["master"]] for node in picture["nodes"])]
 
 

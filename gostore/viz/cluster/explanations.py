@@ -139,7 +139,10 @@ def _dead(name: str, moment: DisplayState) -> Words:
 
 
 def _end(name: str, life: str | None, events: Sequence[Event], past: RecentEvents) -> tuple[str, Event | None]:
-    """Return a sentence on why a node stopped, and the responsible event. ``life`` is empty for an unknown process."""
+    """Return a sentence on why a node is down, and the responsible event or None.
+
+    ``life`` is the state of the node's process, and is empty if the testbed does not know it.
+    """
     for event in reversed(events):
         if event.node == name and event.kind == "node_stopping":
             return f"It gave up at {past.at(event)}: {event.data['reason']}.", event

@@ -15,8 +15,8 @@ from typing import Any
 class PartitionSide:
     """One side of a network partition: a set of running nodes that can reach each other.
 
-    ``decides`` is true if the side has a quorum of the masters' group, which controls membership and therefore data
-    placement. ``shards`` is the number of shards that it can write to.
+    ``decides`` is true if the side has a quorum of ``masters``, the Raft group that replicates the membership and
+    therefore controls data placement. ``shards`` is the number of shards that the side can write to.
     """
 
     nodes: tuple[str, ...]
@@ -52,7 +52,7 @@ def is_cut(link: Mapping[str, Any]) -> bool:
 
 
 def voters_of(snapshot: Mapping[str, Any]) -> Sequence[str]:
-    """Return the voters of the masters' group, which decides membership; all nodes if that group is unknown."""
+    """Return the voters of ``masters``, the Raft group that replicates the membership; all nodes if it is unknown."""
     groups = snapshot.get("groups") or ()
     masters = next((group["voters"] for group in groups if group["name"] == "masters"), None)
     return masters or [node["name"] for node in snapshot["nodes"]]

@@ -137,6 +137,9 @@ def _without_dead_leader(
 
 
 def _master(snapshot: Mapping[str, Any], groups: Sequence[Mapping[str, Any]], states: Mapping[str, str]) -> str | None:
-    """Return the leader of the masters' group, or the master that the members report if no groups are known yet."""
+    """Return the master (the leader of the membership's Raft group), or None if there is none that is reachable.
+
+    If the snapshot lacks that group, the master that the members report is used.
+    """
     master = next((group["leader"] for group in groups if group["name"] == "masters"), snapshot.get("master"))
     return master if master and states.get(master) not in (*SILENT, "cut off") else None

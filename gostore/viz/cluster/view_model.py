@@ -414,7 +414,7 @@ def _css(value: Any) -> str:
 
 
 def _tints(given: Sequence[Any]) -> list[str]:
-    """Return a CSS colour for each value: colours as given, numbers mapped to the palette, and blue otherwise."""
+    """Convert ``color`` attributes to CSS colours. Numbers select from the palette, and missing colours become blue."""
     values = sorted({float(value) for value in given if _is_number(value)})
     by_number = dict(zip(values, colors(len(values)), strict=True))
     return [by_number[float(value)] if _is_number(value) else _css(value) or OKABE_ITO[0] for value in given]

@@ -61,7 +61,8 @@ ACTIONS: Final = ("kill", "restart", "cut", "heal")
 class LiveViewController:
     """Keeps the state of a live view up to date and handles messages from its front end.
 
-    Subclasses supply ``picture``, ``ring``, ``send`` and ``send_state``.
+    Subclasses supply the attributes ``picture`` (the view model) and ``ring`` (the drawing data of the token ring), and
+    the methods ``send`` and ``send_state``, which pass a message or these attributes to the front end.
     """
 
     picture: Any
@@ -276,7 +277,7 @@ class LiveViewController:
         return picture, ring_of(graph)
 
     def _draw(self) -> None:
-        """Rebuild ``picture`` and ``ring``. A lock ensures that an older picture never replaces a newer one."""
+        """Rebuild the view model and the token ring's drawing data. A lock keeps old data from replacing new."""
         with self._drawing:
             picture, ring = self._drawn()
             if ring != self.ring:

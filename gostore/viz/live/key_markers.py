@@ -16,7 +16,11 @@ Mark = dict[str, Any]
 
 
 def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
-    """Return the ring marker ``{"name", "owners", "ticks": [{"turn", "owners", "main"}]}`` for a located key."""
+    """Return the marker that shows a key's token and replicas on the live view's ring.
+
+    The marker is ``{"name", "owners", "ticks": [{"turn", "owners", "main"}]}``, where ``turn`` is the token's position
+    as a fraction of the ring.
+    """
     owners = list(found["owners"])
     return {"name": key, "owners": owners, "ticks": [_tick(found["token"], owners, main=True)]}
 

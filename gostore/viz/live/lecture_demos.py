@@ -125,7 +125,7 @@ class DemoContext:
 
     @contextlib.contextmanager
     def stop_at(self, words: str, *victims: str) -> Iterator[None]:
-        """Wrap the injection of a fault: pause the view once a victim is suspected, until the presenter continues."""
+        """Wrap a fault injection: pause the view once a node in ``victims`` is suspected, until the user continues."""
         since = self.cluster.events.position
         yield
         with contextlib.suppress(Timeout):
@@ -167,9 +167,10 @@ Ending = tuple[int, str]
 
 @dataclass(frozen=True)
 class LectureDemo:
-    """A scripted lecture demo.
+    """A scripted lecture demo: a question for the audience, and the experiment that answers it.
 
-    ``ask`` returns the question for the audience. ``play`` runs the experiment and returns its :data:`Ending`.
+    ``ask`` returns the question. ``play`` runs the experiment, and returns the index of the correct choice and a
+    description of what happened.
     """
 
     title: str
@@ -314,7 +315,10 @@ SCENES: Final = (
 
 
 class DemoRunner:
-    """Runs one lecture demo at a time in a background thread, and calls ``changed`` whenever :attr:`shown` changes."""
+    """Runs one lecture demo at a time in a background thread.
+
+    :attr:`shown` holds the demo's state for the front end, and ``changed`` is called whenever that state changes.
+    """
 
     def __init__(self, cluster: Any, changed: Callable[[], None]) -> None:
         self._cluster, self._changed = cluster, changed

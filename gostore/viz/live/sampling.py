@@ -79,7 +79,8 @@ class Sampler:
     def take(self) -> tuple[list[list[Any]], list[dict[str, Any]], list[Event]]:
         """Return and reset the activity since the last call: (pulses, new or changed ticker lines, state events).
 
-        A pulse is ``[from, to, kind, count, time_s]``. Call this method often, because state events are never dropped.
+        A pulse, ``[from, to, kind, count, time_s]``, counts the messages of one kind on one link for the animation.
+        Call this method often, because events that change a state are buffered without a limit.
         """
         links, self._links = self._links, {}
         states, self._states = self._states, []
@@ -221,5 +222,5 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
 
 
 def with_traffic(picture: Picture, gauges: Gauges, ticker: Ticker) -> Picture:
-    """Return the picture with the gauges and the ticker's lines (newest first) added."""
+    """Return a copy of the view model with the gauges and the event ticker's lines (newest first) added."""
     return {**picture, "gauges": gauges.shown(), "ticker": ticker.lines()[::-1]}

@@ -96,9 +96,9 @@ class _PageController(LiveViewController):
 
 
 class LiveViewServer:
-    """An HTTP server for the live view: ``async with Page(cluster) as page: page.url``.
+    """An HTTP server for the live view: ``async with LiveViewServer(cluster) as server: server.url``.
 
-    It runs on the event loop that enters the context.
+    The server runs on the event loop that enters the context.
     """
 
     def __init__(self, source: Testbed) -> None:

@@ -73,7 +73,8 @@ class ClusterView(PictureView, LiveViewController):
     """The notebook widget that shows a cluster live: ``cluster.view()``.
 
     ``source`` is a cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. The
-    view stops updating when the cluster stops or :meth:`close` is called. Errors from ``source.snapshot()`` propagate.
+    view stops updating when the cluster stops or :meth:`close` is called. Errors from the first call of
+    ``source.snapshot_sync()`` propagate.
     """
 
     def __init__(self, source: ViewSource, *, update_s: float = UPDATE_S) -> None:

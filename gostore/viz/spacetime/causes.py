@@ -36,10 +36,11 @@ WAY_EACH: Final = 8
 
 
 def select_explanation(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
-    """Return the ``facts``, the message paths between them and their nearest causes, in causal stamp order.
+    """Select the events that explain a failed check, and return them in an order consistent with happened-before.
 
-    The result has about ``most`` events, or more if the facts and paths need them. A request is among the facts if it
-    was not answered, so its effects are included too. So are the relevant lost messages.
+    ``facts`` are the events that the check found to contradict each other. The result holds them, the message paths
+    between them and their nearest causes: about ``most`` events, or more if the facts and paths need them. A request is
+    among the facts if it was not answered, so its effects are included too. So are the relevant lost messages.
     """
     facts = sorted(facts, key=causality.position)
     news = NovelSteps(causality)
@@ -109,7 +110,7 @@ def _message_path(causality: Causality, first: Event, last: Event) -> list[Event
 
 
 def _lost_between(causality: Causality, facts: Sequence[Event], selected: Sequence[Event]) -> list[Event]:
-    """Return the sends and drops of messages lost among the nodes of ``selected`` between the first and last fact."""
+    """Return the sends and drops of messages lost among the nodes of ``selected`` in the time span of ``facts``."""
     nodes = {event.node for event in selected}
     begin, end = facts[0].time_s, facts[-1].time_s
     pairs = []
@@ -153,7 +154,7 @@ class NovelSteps:
             seen[signature] = number
 
     def before(self, causality: Causality, event: Event) -> Event | None:
-        """Return the last event of the node's latest novel step before the step of ``event``, or None."""
+        """Return the last event of the node's previous callback, skipping callbacks that are repetitions; or None."""
         position = self._before[causality.position(event)]
         return None if position < 0 else causality.events[position]
 
@@ -181,9 +182,10 @@ def _message_key(causality: Causality, event: Event) -> object:
 def find_nearest_causes(
     causality: Causality, events: Sequence[Event], most: int, news: NovelSteps, known: dict[int, Event] | None = None
 ) -> list[Event]:
-    """Return ``events`` and their nearest causes, in causal stamp order.
+    """Return ``events`` and their nearest causes, in an order consistent with happened-before.
 
-    The result holds at most ``most`` events that are not already in ``known``.
+    The result holds at most ``most`` events that are not already in ``known``. ``news`` is the index that is used to
+    skip repeated callbacks, such as heartbeats.
     """
     selected: dict[int, Event] = {}
     known = known or {}
@@ -225,7 +227,7 @@ def step(causality: Causality, event: Event) -> list[Event]:
 
 
 def consequences(causality: Causality, event: Event, most: int) -> list[Event]:
-    """Return up to ``most`` events that ``event`` caused, directly or through messages, in causal stamp order."""
+    """Return up to ``most`` events that ``event`` caused, directly or through messages, with causes before effects."""
     effects = {causality.position(event): event}
     for later in causality.events[causality.position(event) + 1 :]:
         before, cause = causality.before(later), causality.cause(later)

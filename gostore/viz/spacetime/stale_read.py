@@ -33,7 +33,10 @@ WALL_X: Final = 275
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One line of a panel: an arrow from lane ``start`` to lane ``end``, or a note if both are the same."""
+    """One row of a stale-read diagram: an arrow between two lanes (the columns of clients and nodes), or a note.
+
+    ``start`` and ``end`` are the indices of the lanes, and are equal for a note.
+    """
 
     time_s: float
     start: int
@@ -122,11 +125,11 @@ def mistake(
     *,
     like: Panel | None = None,
 ) -> Panel:
-    """Build the panel for a run with one register per key: a stale read, and the write that it should have seen.
+    """Build one panel of a stale-read diagram: a read of a register, and the write that it should have seen.
 
-    ``guilty`` are the operations that cannot be linearized. If ``like`` gives the panel of another run, the
-    corresponding operations at the same nodes are shown instead. Raises :class:`BadRequest` if no such read and write
-    exist.
+    The run must have one register per key. ``guilty`` are the operations that cannot be linearized. If ``like`` gives
+    the panel of another run, the corresponding operations at the same nodes are shown instead. Raises
+    :class:`BadRequest` if no such read and write exist.
     """
     operations = sorted(history, key=lambda operation: operation.invoked_s or 0.0)
     write, read = _pair(operations, guilty, like)

@@ -148,7 +148,10 @@ def _frame(causality: Causality, step: list[Event], change: AttributeChange | No
 
 
 def state_after(events: Sequence[Event]) -> str | None:
-    """Return a node's status label after these events ("inside", "down" or ""), or None if they do not change it."""
+    """Return a node's status label after these events, or None if they do not change it.
+
+    The label is "inside" while the node's client holds a lock, "down" after the node has failed, and "" otherwise.
+    """
     for event in reversed(events):
         if grants_lock(event):
             return "inside"
