@@ -213,7 +213,7 @@ def is_legal(old: Member | None, new: Member) -> bool:
 
 
 def merge(old: Member | None, new: Member) -> Member | None:
-    """Return the membership record to keep: ``new`` if its transition is legal, else ``old`` (GOSTORE, "Merge")."""
+    """Return the membership record to keep: ``new`` if the transition from ``old`` is legal, else ``old``."""
     return new if is_legal(old, new) else old
 
 

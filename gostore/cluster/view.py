@@ -202,7 +202,10 @@ class View:
 
     @property
     def masters(self) -> tuple[str, ...]:
-        """The names of the members chosen as masters, even if offline, in order of seniority: (join epoch, name)."""
+        """The names of the members chosen to vote in the Raft group that replicates the membership, even if offline.
+
+        They are in order of seniority: (join epoch, name).
+        """
         names: tuple[str, ...] | None = self._memo.get("masters")
         if names is None:
             ring = [m for m in self.members.values() if MASTERS_RING in m.rings and m.state is not NodeState.LEFT]

@@ -289,9 +289,11 @@ class AdminService(ControlService):
 
     @remote
     async def install(self, call: Call, slot: str, policy: dict[str, Any] | None) -> dict[str, int]:
-        """Install a policy in a slot on every node, or restore the default if ``policy`` is None.
+        """Install a user's policy class on every node, or restore the default if ``policy`` is None. Return the
+        ``epoch`` of the change.
 
-        Raises ``PolicyError``.
+        ``slot`` names the replaceable component. Only ``placement`` can change at run time; any other raises
+        ``NotFound``. Raises ``BadRequest`` if ``policy`` is malformed, and ``PolicyError`` if its class is invalid.
         """
         if slot != "placement":
             raise NotFound(f"slot {slot!r} cannot be changed while the cluster runs; `placement` can")

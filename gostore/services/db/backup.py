@@ -87,14 +87,19 @@ class _Pin:
 
 
 class Pins:
-    """The point-in-time shard states that this node keeps for running backups, by cut and shard."""
+    """The point-in-time shard states that this node keeps for running backups, by shard and by consistent cut (one
+    backup's snapshot of all shards).
+    """
 
     def __init__(self) -> None:
         self._cuts: dict[str, dict[int, _Pin]] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
 
     def keep(self, cut: str, shard: int, store: Store) -> None:
-        """Pin the current objects of a shard for a cut. Raises ``Unavailable`` if too many other cuts are kept."""
+        """Keep references to a shard's current objects for the backup snapshot named ``cut``.
+
+        Raises ``Unavailable`` if too many other backup snapshots are kept.
+        """
         if cut not in self._cuts and len(self._cuts) >= CUTS_MAX:
             raise Unavailable(f"{CUTS_MAX} backups run already, or ended less than {IDLE_S:g} s ago: try again later")
         rows = {container: store.columns(container) for container in store.containers()}
@@ -102,7 +107,7 @@ class Pins:
         self._touch(cut)
 
     def unchanged(self, cut: str, shard: int, store: Store) -> bool:
-        """Return whether the shard's objects are still exactly those that were pinned here for this cut."""
+        """Return whether a shard's objects are still exactly those kept here for the backup snapshot ``cut``."""
         pin = self._cuts.get(cut, {}).get(shard)
         return pin is not None and pin.store is store and pin.newest == store.newest
 
@@ -128,7 +133,7 @@ class Pins:
         return [page, after if after < len(keys) else None]
 
     def drop(self, cut: str) -> None:
-        """Release the pins of a cut. An unknown cut is ignored."""
+        """Release the shard states kept for the backup snapshot ``cut``. An unknown name is ignored."""
         self._cuts.pop(cut, None)
         if (timer := self._timers.pop(cut, None)) is not None:
             timer.cancel()

@@ -1,4 +1,5 @@
-"""The catalogue of containers: creates, stages and drops them, and resolves their names.
+"""The catalogue of containers (named key-value collections, like tables): creates, stages and drops them, and resolves
+their names.
 
 The catalogue is itself a container, :data:`SYSTEM`. Each record maps a name to a *physical* name, which is never
 reused. Nodes cache these records without invalidation. A shard rejects requests for a dropped container, and the node
@@ -57,7 +58,12 @@ NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """The catalogue record of a container. ``physical`` is its name inside the shards, which is never reused."""
+    """The catalogue's record of one container, which is a named key-value collection, like a table.
+
+    ``name`` is the name that users give. ``physical`` is its name inside the shards, which is never reused.
+    ``separator``, if set, ends the key prefix that determines a key's shard. ``replication`` names the replication
+    policy. ``dropping`` is true once a drop has begun.
+    """
 
     name: str
     physical: str
@@ -90,10 +96,11 @@ def _unknown(name: str) -> NotFound:
 
 
 class Catalogue:
-    """Creates, drops and looks up containers, and caches their records on this node.
+    """The database's registry of containers (named key-value collections, like tables), as one node accesses it.
 
-    ``store`` is the key-value store that holds the catalogue. ``client`` is a name that is unique to this run of this
-    node.
+    It creates, drops and looks up containers, and caches their records on this node. ``store`` is the key-value store
+    that holds the records. ``client`` is a name unique to this run of this node, which makes the internal names of new
+    containers unique.
     """
 
     def __init__(self, env: Env, store: KeyValue, router: Router, config: DbConfig, client: str) -> None:
@@ -110,7 +117,10 @@ class Catalogue:
     async def create(
         self, name: str, *, separator: str | None = None, replication: str | None = None, shown: str | None = None
     ) -> None:
-        """Create a container; see ``KeyValue``. ``shown`` is its name in errors and events, by default ``name``."""
+        """Create a container (a named key-value collection); see ``KeyValue``.
+
+        ``shown`` is its name in errors and events, by default ``name``.
+        """
         check_name(name)
         if separator is not None:
             check_text("separator", separator, 16)
@@ -347,7 +357,10 @@ class Catalogue:
         return await self._resolve(name)
 
     async def _admitted(self, name: str) -> Container:
-        """Admit a container in all shards, retrying after concurrent drops, and return its record."""
+        """Register a container as existing in all shards, retrying after concurrent drops, and return its record.
+
+        A shard that may have forgotten old drops accepts requests only for containers that were *admitted* in this way.
+        """
         if name == SYSTEM:
             return _SYSTEM
         for _ in range(ATTEMPTS_MAX):
@@ -358,7 +371,8 @@ class Catalogue:
         raise Unavailable(f"the container {name!r} cannot be admitted while others are being dropped: try again")
 
     async def _admit(self, name: str) -> Container:
-        """Make one attempt to admit a container in all shards. Raises ``Conflict`` after a concurrent drop.
+        """Make one attempt to register (*admit*) a container as existing in all shards, and return its record. Raises
+        ``Conflict`` after a concurrent drop.
 
         :mod:`gostore.services.db.dropped_containers` explains admission and the order of these steps.
         """

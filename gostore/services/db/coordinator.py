@@ -191,7 +191,10 @@ class Coordinator:
         return [["ok", decided[2]], versions]
 
     def _reason(self, request: Any, outcome: Outcome) -> Outcome:
-        """Return the outcome, with the true reason if a timeout caused the abort. The log records only a conflict."""
+        """Return a transaction's outcome, with a timeout as the reason if it aborted because a shard prepared too late.
+
+        The log records such an abort only as a conflict.
+        """
         if outcome[0] != "conflict" or request is None or (request[0], request[1]) not in self._late:
             return outcome
         return ["conflict", "", "", "was not prepared by all shards in time, and had no effect", False]
@@ -267,7 +270,7 @@ class Coordinator:
         self._watch_doubts()
 
     async def _abandon(self, transaction: str) -> None:
-        """Abort a transaction whose driver is gone."""
+        """Abort a cross-shard transaction that no task is running any more."""
         try:
             await self._decide_undriven(transaction, self._now() + DECIDE_TIMEOUT_S)
         except GoStoreError as error:
@@ -426,9 +429,10 @@ class Coordinator:
         await asyncio.sleep(pause_s * self._env.rng.uniform(0.5, 1.0))
 
     async def decision(self, transaction: str, deadline_s: float) -> list[Any]:
-        """Answer a participant in doubt: ["pending"] while a driver runs, else ["decided", commit, index].
+        """Answer a participant in doubt: ["pending"] while a task runs the transaction, else ["decided", commit,
+        index].
 
-        The decision comes from the log. A transaction that has neither a driver nor a decision is aborted first.
+        The decision comes from the log. An undecided transaction that no task is running is aborted first.
         """
         if transaction in self._driven:
             return ["pending"]
@@ -444,7 +448,7 @@ class Coordinator:
             self._env.tasks.start(self._resolve_doubts(), name=f"db-doubts-{self._shard.number}")
 
     def _doubts(self) -> dict[str, int]:
-        """Return the in-doubt transactions whose driver is not on this node, with their coordinating shards."""
+        """Return the in-doubt transactions that no task on this node is running, with their coordinating shards."""
         prepared = self._shard.machine.prepared
         return {name: entry.coordinator for name, entry in prepared.items() if name not in self._driven}
 

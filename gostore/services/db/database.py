@@ -87,7 +87,9 @@ class Database:
         return await self.catalogue.options()
 
     async def separator(self, container: str) -> str | None:
-        """Return the separator of a container's keys, or None if it has none. Raises ``NotFound``."""
+        """Return the string that ends the key prefix by which a container (key-value collection) is sharded, or None if
+        it has none. Raises ``NotFound``.
+        """
 
         async def run(containers: dict[str, Container]) -> str | None:
             return containers[container].separator

@@ -37,19 +37,26 @@ from gostore.services.db.state_machine import ADMITTED, DROPS
 
 
 async def drop_in_shard(router: Router, shard: int, physical: str, deadline_s: float) -> None:
-    """Drop a container in one shard: revoke its admission, then remove its objects. This is idempotent."""
+    """Drop a container (key-value collection) in one shard: delete the record that admits requests for it, then remove
+    its objects. This is idempotent.
+    """
     writes = [["set", ADMITTED, DROPS, [], pack(None)], ["delete", ADMITTED, physical, [], pack(None)]]
     unwrap_outcome(await router.call(shard, "commit", [None, [], writes], deadline_s))
     await router.call(shard, "drop", [physical], deadline_s)
 
 
 async def read_drops_version(router: Router, shard: int, deadline_s: float) -> int:
-    """Return the version of a shard's :data:`DROPS` object, which every drop changes, or 0 if it does not exist."""
+    """Return the version of :data:`DROPS`, the marker that every drop of a container (key-value collection) rewrites in
+    a shard, or 0 if the marker does not exist.
+    """
     reply = await router.read(shard, "get", [ADMITTED, DROPS, [], None], deadline_s)
     return VersionedValue.from_wire(reply).version
 
 
 async def admit_in_shard(router: Router, shard: int, physical: str, drops: int, deadline_s: float) -> None:
-    """Admit a container in one shard. Raises ``Conflict`` if :data:`DROPS` no longer has the version ``drops``."""
+    """Record in one shard that a container (key-value collection) exists, so that the shard accepts requests for it.
+
+    Raises ``Conflict`` if :data:`DROPS`, the marker that every drop rewrites, no longer has the version ``drops``.
+    """
     reads, writes = [PointRead(ADMITTED, DROPS, drops).to_wire()], [["set", ADMITTED, physical, [], pack(None)]]
     unwrap_outcome(await router.call(shard, "commit", [None, reads, writes], deadline_s))

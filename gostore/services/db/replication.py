@@ -168,7 +168,9 @@ def check_replication(cls: type) -> None:
 
 
 def declare(default: type) -> Slot:
-    """Declare the policy slot ``replication`` with this default class."""
+    """Declare and return the policy slot ``replication``, the extension point for a shard's replication protocol, with
+    ``default`` as its default class.
+    """
     return declare_slot(
         Slot("replication", default, METHODS, check_replication, "how the replicas of a shard hold the same log")
     )

@@ -451,12 +451,15 @@ class DbService:
 
     @remote
     async def backup_containers(self, call: Call, cut: str, shard: int) -> list[Any]:
-        """Return [[physical name, number of objects], ...] for the containers in a shard of a cut kept here."""
+        """Return [[physical name, number of objects], ...] for the containers (key-value collections) of one shard in
+        the backup snapshot ``cut``, which this node keeps.
+        """
         return self._pins.containers(cut, shard)
 
     @remote
     async def backup_rows(self, call: Call, cut: str, shard: int, container: str, place: int) -> list[Any]:
-        """Return a page of a container in a cut, from the offset ``place``: [[[key, packed], ...], next offset].
+        """Return a page of a container's objects in the backup snapshot ``cut``, from the offset ``place``: [[[key,
+        packed value], ...], next offset].
 
         ``container`` is the physical name. The next offset is null after the last page.
         """

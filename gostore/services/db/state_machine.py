@@ -334,7 +334,11 @@ class ShardMachine:
         return None if session is None else session.outcomes.get(sequence)
 
     def is_dropped(self, container: str) -> bool:
-        """Return whether the container was, or may have been, dropped. A node that knows it exists can admit it."""
+        """Return whether a container (key-value collection) was, or may have been, dropped.
+
+        The shard remembers only the latest drops. A node that knows that the container exists can register (*admit*) it
+        here, which removes the doubt.
+        """
         if container in self._dropped:
             return True
         if len(self._dropped) < DROPPED_MAX or container.startswith("."):

@@ -214,6 +214,8 @@ def next_group(
     has lost its slot. Members that are not alive are not added. The number of voters stays odd if the live members
     allow it. No step is taken if the new voters would lack a live majority, because the group would then stall
     permanently.
+
+    The masters are the members chosen to replicate the membership. Each holds one voter slot in this Raft group.
     """
     wanted = [n for n in view.masters if n in voters or (view.members[n].live and n not in suspected)]
     if len(wanted) % 2 == 0 and (new := [name for name in wanted if name not in voters]):
@@ -229,7 +231,8 @@ def next_group(
 
 
 def is_complete(view: View, voters: Collection[str], learners: Collection[str]) -> bool:
-    """Return whether the masters' group has all the voters that the voter slots and the live members allow.
+    """Return whether the Raft group that replicates the membership has all the voters that it can have: those that the
+    view chooses, as far as they are alive.
 
     Suspected members count as alive: a suspicion soon ends in a refutation or a death, and either wakes the leader.
     """
@@ -249,7 +252,8 @@ class MembershipPlan:
 
 
 class Master:
-    """The logic by which the node ``name`` decides on membership changes while it leads the masters' group.
+    """The logic by which the node ``name`` decides on membership changes while it leads the Raft group that replicates
+    the membership.
 
     ``found`` chooses the initial members of the shards' groups from the view that brings the first members online.
     """
@@ -287,10 +291,11 @@ class Master:
         seated: bool = True,
         policy: PolicySource | None = None,
     ) -> MembershipPlan:
-        """Plan the next membership event: decide on the requests, assign voter slots and bring members online.
+        """Plan the next membership event: decide on the requests, choose the masters and bring members online.
 
-        ``dead`` holds the members that the failure detector found dead. ``seated`` is whether the masters' group has
-        all its voters (:func:`is_complete`). ``policy`` is the placement for a new cluster.
+        The masters are the voters of the Raft group that replicates the membership. ``seated`` is whether that group
+        has all its voters (:func:`is_complete`). ``dead`` holds the members that the failure detector found dead.
+        ``policy`` is the placement for a new cluster.
         """
         self._planned_s = now_s
         if term != self._term:
@@ -320,7 +325,10 @@ class Master:
         return min((wait_s for wait_s in waits if wait_s > self._planned_s), default=None)
 
     def may_seat(self, view: View) -> bool:
-        """Return whether the masters' Raft group may be reconfigured. At bootstrap, all expected members must wait."""
+        """Return whether the Raft group that replicates the membership may be reconfigured.
+
+        During bootstrap, this requires that the expected number of members are waiting to go online.
+        """
         return bool(view.founders) or len(view.in_states(*WAITING)) >= self.expect
 
     def _long_gone(self, view: View, now_s: float) -> list[str]:
@@ -387,7 +395,11 @@ class _Draft:
             self.changes.append(member)
 
     def seat_masters(self, masters_max: int, long_gone: Container[str]) -> None:
-        """Assign an odd number of voter slots: first to their current holders, then to others by seniority."""
+        """Choose the masters, the voters of the Raft group that replicates the membership.
+
+        Their number is odd and at most ``masters_max``. Current masters come first, then other members by seniority,
+        and the members in ``long_gone`` last.
+        """
         by_seniority = sorted(self.members.values(), key=lambda member: (member.joined, member.name))
         eligible = [m for m in by_seniority if m.state in _SEATED and (_is_master(m) or m.online or m.state in WAITING)]
         # A master that has been offline for long keeps its slot only if no other member can take it. If the number of

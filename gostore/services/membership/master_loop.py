@@ -56,7 +56,8 @@ Waiting = tuple[Request, "asyncio.Future[int]"]
 
 
 class MasterLoop:
-    """The part of the membership service that is active while this node leads the masters' Raft group.
+    """The part of the membership service that is active while this node leads the Raft group that replicates the
+    membership.
 
     The callback ``vouch`` is called with a member that was found dead but answered the final probe. ``refused_itself``
     is called if this node leads but its own join request was rejected.
@@ -208,10 +209,11 @@ class MasterLoop:
         return is_complete(self._state.committed, configuration.voters, configuration.learners)
 
     def voting(self) -> dict[str, Any]:
-        """Return the status of the masters' group: its ``voters``, whether this node ``leads``, and ``complete``.
+        """Return the status of the Raft group that replicates the membership: its ``voters``, whether this node
+        ``leads``, and ``complete``.
 
         ``complete`` means that every member that should vote is a voter; only the leader can determine this. A node
-        outside the group reports the masters in its view as the voters.
+        outside the group reports the members that its view chooses as voters.
         """
         state = self._state
         return {
@@ -293,7 +295,9 @@ class MasterLoop:
     # Reconfiguring the masters' group
 
     async def _change_group(self) -> None:
-        """Reconfigure the masters' Raft group, one step at a time, until its voters are the masters in the view."""
+        """Reconfigure the Raft group that replicates the membership, one step at a time, until it has the voters that
+        the view chooses.
+        """
         state = self._state
         try:
             deadline_s = state.now_s() + COMMIT_TIMEOUT_S

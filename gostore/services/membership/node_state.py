@@ -108,7 +108,7 @@ class MembershipState:
 
     @property
     def leads(self) -> bool:
-        """Whether this node may act as the master: it leads the masters' group and has applied all earlier commits."""
+        """Whether this node leads the membership Raft group and has applied all earlier commits."""
         return self.running and self.group.serves
 
     @property
@@ -117,11 +117,16 @@ class MembershipState:
 
     @property
     def committed(self) -> View:
-        """The latest view in the local replica of the masters' group. On the leader, it is the latest that exists."""
+        """The latest view in this node's replica of the membership Raft group. On the leader, it is the latest that
+        exists.
+        """
         return self.machine.view
 
     def acting_master(self) -> str | None:
-        """Return the master, or else a node that should know it. Return ``None`` while the masters elect a leader."""
+        """Return the master (the leader of the membership Raft group), or else a node that should know it.
+
+        Returns ``None`` during an election.
+        """
         # A replica that was removed from the group does not learn of later leaders.
         if self.group.leader is not None and self.group.is_member:
             return self.group.leader
@@ -142,7 +147,9 @@ class MembershipState:
             self.group.leave_quiet()
 
     def next_group(self) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
-        """Return the next (voters, learners) that the leader should give the masters' group, or ``None`` to keep it."""
+        """Return the next (voters, learners) for the Raft group that replicates the membership, or ``None`` for no
+        change.
+        """
         configuration = self.group.configuration
         return decision_rules.next_group(self.committed, configuration.voters, configuration.learners, self.suspected())
 

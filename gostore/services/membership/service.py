@@ -138,9 +138,10 @@ class MembershipService:
         self._waiters.stop(error)
 
     async def leave(self, timeout_s: float = LEAVE_TIMEOUT_S) -> None:
-        """Leave the cluster permanently: transfer leadership, leave the rings, and hand over the data (:attr:`drains`).
+        """Leave the cluster permanently: transfer leadership, leave the hash rings, and hand over the data.
 
-        Raises :class:`BadRequest` for the last online node, and propagates the errors of the master and of the drains.
+        The callbacks in :attr:`drains` hand over the data. Raises :class:`BadRequest` for the last online node, and
+        propagates the errors of those callbacks and of the master (the leader of the membership Raft group).
         """
         await self._hand_over()
         await self._depart(NodeState.LEAVING)
@@ -178,7 +179,7 @@ class MembershipService:
             await self.wait_view(lambda view: view.epoch >= epoch, self.config.comm.timeout_s)
 
     async def _hand_over(self) -> None:
-        """Transfer leadership to another master, if there is one that can lead."""
+        """Transfer leadership of the membership Raft group to another voter, if this node leads and one is online."""
         successors = [
             name for name in self.group.configuration.voters if name != self.name and name in self.view.online
         ]
@@ -190,7 +191,7 @@ class MembershipService:
             await self._wait_group(lambda: self.group.leader not in (self.name, None))
 
     async def _wait_group(self, condition: Callable[[], bool]) -> None:
-        """Wait until a condition on the masters' group holds.
+        """Wait until a condition holds on the Raft group that replicates the membership.
 
         After :data:`HAND_OVER_TIMEOUT_S`, return anyway, because the cluster tolerates an incomplete handover.
         """
@@ -245,7 +246,9 @@ class MembershipService:
         return self._state.suspected()
 
     def unsettled(self) -> list[str]:
-        """Describe the transient membership problems known here: suspicions, and masters that cannot vote yet."""
+        """Describe the transient membership problems known here: suspicions, and members chosen for the membership Raft
+        group that cannot vote yet.
+        """
         problems = [f"suspects {name}" for name in self.suspected()]
         if self._state.leads and (self._state.next_group() is not None or not self.group.settled):
             voters = self.group.configuration.voters
@@ -256,7 +259,7 @@ class MembershipService:
         return problems
 
     def voting(self) -> dict[str, Any]:
-        """Return the status of the masters' Raft group; see :meth:`MasterLoop.voting`."""
+        """Return the status of the Raft group that replicates the membership; see :meth:`MasterLoop.voting`."""
         return self._leader.voting()
 
     def statistics(self) -> dict[str, Any]:
@@ -425,9 +428,10 @@ class MembershipService:
     # Installing views
 
     def _committed(self, event: NodeEvent | None, view: View) -> None:
-        """Install a view that the masters' group has committed. ``event`` produced it, or is None for a snapshot.
+        """Install a view that the membership Raft group has committed. ``event`` produced it, or is None for a
+        snapshot.
 
-        This is called only on the masters.
+        This is called only on the replicas of that group.
         """
         if view.epoch <= self.view.epoch:
             return

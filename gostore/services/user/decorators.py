@@ -76,10 +76,10 @@ def functions_of(cls: type) -> dict[str, Callable[..., Any]]:
 
 
 def as_policies(services: Any) -> tuple[dict[str, type], list[str]]:
-    """Split the ``services=`` argument into a dictionary of classes by slot name and a list of ``module:Class``
-    strings.
+    """Split the ``services=`` argument into the service classes and the ``module:Class`` strings.
 
-    Raises :class:`ConfigError` or :class:`PolicyError`.
+    Returns a dictionary of the classes, keyed by the policy slot (extension point) named after each service, and a list
+    of the strings. Raises :class:`ConfigError` or :class:`PolicyError`.
     """
     if services is None:
         return {}, []

@@ -169,7 +169,10 @@ class Quorum:
         self._new_origin()
 
     def _new_origin(self) -> None:
-        """Switch to a new origin id, because this node's own disk may lack entries that it created with the old one."""
+        """Switch to a new origin id, the name under which this replica numbers the log entries that it creates.
+
+        This node's own disk may lack entries that it created with the old id.
+        """
         self._origin_count += 1
         self._origin = f"{self._group.name}.{self._group.incarnation}.{self._origin_count}"
 

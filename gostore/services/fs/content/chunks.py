@@ -100,7 +100,10 @@ class LocalChunks:
         self.moved = 0
 
     def mark(self) -> int:
-        """Return the current touch counter. A removal with this mark fails only if the chunk is touched later."""
+        """Return a *mark*: the current value of the counter that stamps each chunk when it is stored or pinned.
+
+        A removal that is given this mark spares the chunks that were stamped later.
+        """
         return self._counter
 
     def heard(self, epoch: int) -> None:
@@ -120,7 +123,9 @@ class LocalChunks:
         return key not in self._leaving and self._blobs.has(key)
 
     def pin(self, key: str) -> bool:
-        """Protect a chunk from all removals whose mark was taken earlier. Return False if it is not held here."""
+        """Stamp a chunk as in use, so that removals that began their checks earlier spare it. Return False if it is not
+        held here.
+        """
         if not self.has(key):
             return False
         self._touch(key)
@@ -202,9 +207,10 @@ class LocalChunks:
     async def remove(self, key: str, mark: int, *, moved: bool = False) -> bool:
         """Remove a chunk if that is safe, and return whether it was removed.
 
-        Returns False if the chunk is not here, is lent or was touched after ``mark``, or if this node is behind.
-        ``moved`` means that the chunk is removed because its owners have it. Such a removal is counted when it starts,
-        because the chunk is no longer listed from then on.
+        Returns False if the chunk is not here, is being copied to another node, or was stored or pinned after
+        :meth:`mark` returned ``mark``, or if this node knows that its membership view is outdated. ``moved`` means that
+        the chunk is removed because its owners have it. Such a removal is counted when it starts, because the chunk is
+        no longer listed from then on.
         """
         if key in self._arriving:
             self._loose[key] = None
@@ -357,7 +363,7 @@ class ChunkService:
 
     @remote
     async def pin(self, call: Call, keys: list[str]) -> list[Any]:
-        """Protect the chunks held here from removals with an earlier mark.
+        """Stamp the chunks held here as in use, so that removals that began their checks earlier spare them.
 
         Returns ``[epoch, digest, [held, ...]]``: the version of this node's view, and whether each chunk is held.
         """
@@ -393,10 +399,11 @@ class ChunkService:
 
     @remote
     async def sweep(self, call: Call, epoch: int, digest: int, incarnation: int, mark: int, keys: list[str]) -> Any:
-        """Remove chunks that a garbage collection found to be unreferenced after it took the mark.
+        """Remove the chunks ``keys``, which a garbage collection found to be unreferenced.
 
-        Chunks touched since the mark are kept. Returns ``[chunks removed, bytes removed]``. Raises ``Fenced`` if the
-        mark belongs to another incarnation or view.
+        The other arguments come from this node's reply to :meth:`mark` at the start of the collection. Chunks stored or
+        pinned since then are kept. Returns ``[chunks removed, bytes removed]``. Raises ``Fenced`` if the mark belongs
+        to another incarnation or view.
         """
         if incarnation != self._incarnation or (epoch, digest) != self._cls.view.version:
             raise Fenced(
@@ -414,7 +421,10 @@ class ChunkService:
 
     @remote
     async def intents(self, call: Call, keys: list[str]) -> Any:
-        """Return, for each write intent in ``keys``, whether this node is still working on it."""
+        """Return, for each write intent in ``keys``, whether this node is still working on it.
+
+        An intent is a db record that protects the chunks of an unfinished write from garbage collection.
+        """
         return [self._intent_known(key) for key in keys[:KEYS_MAX]]
 
     @remote

@@ -63,7 +63,10 @@ class Intent:
 
 
 class Intents:
-    """Opens, extends, consumes and aborts this node's write intents, and tracks which of them are open."""
+    """Opens, extends, consumes and aborts this node's write intents, and tracks which of them are open.
+
+    An intent is a db record that protects the chunks of an unfinished write from garbage collection.
+    """
 
     def __init__(self, node: str, kv: KeyValue, transactions: Transactions) -> None:
         self._node = node
@@ -76,11 +79,17 @@ class Intents:
         return self._count
 
     def known(self, key: str) -> bool:
-        """Return whether this node is still working on the intent ``key``. Once False, it stays False."""
+        """Return whether this node is still working on the write whose intent (record of its chunks) has this ``key``.
+
+        Once False, it stays False.
+        """
         return key in self._open
 
     async def open(self, directory_id: str, chunks: Sequence[Chunk]) -> Intent:
-        """Commit and return a new intent to store ``chunks``. Raises ``Unavailable`` if too many are open."""
+        """Commit and return a new intent: a db record that protects ``chunks`` from garbage collection during a write.
+
+        Raises ``Unavailable`` if too many are open.
+        """
         if self._count >= INTENTS_OPEN_MAX:
             raise Unavailable(f"{self._node} has {INTENTS_OPEN_MAX} writes in progress; try again")
         intent = Intent(directory_id)
@@ -93,7 +102,11 @@ class Intents:
         return intent
 
     async def extend(self, intent: Intent, chunks: Sequence[Chunk]) -> None:
-        """Add chunks to an intent before they are stored. Raises ``Unavailable`` if a collection has aborted it."""
+        """Add chunks to a write's intent, the db record that protects them from garbage collection, before storing
+        them.
+
+        Raises ``Unavailable`` if a collection has aborted the intent.
+        """
         rest = list(chunks)
         while rest:
             if not intent.parts or len(intent.parts[-1].chunks) >= PART_CHUNKS_MAX:
@@ -114,7 +127,8 @@ class Intents:
             part.version = committed.version
 
     async def consume(self, intent: Intent) -> tuple[list[Read], list[Write]]:
-        """Return the reads and writes that delete the intent in the transaction that commits the header.
+        """Return the reads and writes that delete a write's intent (the db record that protects its chunks) in the
+        transaction that commits the file's header.
 
         Raises ``Unavailable`` if the intent is found to have been aborted.
         """
@@ -129,7 +143,7 @@ class Intents:
         )
 
     def consumed(self, intent: Intent) -> None:
-        """Close an intent after the transaction that consumed it has committed."""
+        """Stop tracking a write's intent (the record of its chunks) after the file's commit has deleted it from db."""
         self._close(intent)
 
     async def give_up(self, intent: Intent) -> None:

@@ -92,10 +92,11 @@ class Replicas:
         )
 
     async def hold(self, chunks: Iterable[Chunk]) -> None:
-        """Pin existing chunks on a majority of their owners, storing them again where necessary.
+        """Protect existing chunks from concurrent removal on a majority of their owners, storing them again where
+        necessary.
 
-        This gives reused chunks the guarantee that :meth:`store` gives new ones. An intent must reference them. Raises
-        ``Unavailable``.
+        This gives reused chunks the guarantee that :meth:`store` gives new ones. An intent (the db record of an
+        unfinished write) must reference them. Raises ``Unavailable``.
         """
         wanted = list({chunk.key: chunk for chunk in chunks}.values())
         for first in range(0, len(wanted), KEYS_MAX):

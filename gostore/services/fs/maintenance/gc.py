@@ -185,7 +185,7 @@ class Collector:
         self._wanted.set()
 
     def want_twice(self) -> None:
-        """Schedule a garbage collection now, and another once abandoned puts can no longer arrive."""
+        """Schedule a garbage collection now, and another once abandoned chunk writes can no longer arrive."""
         self.want()
         if self._late is not None:
             self._late.cancel()
@@ -314,7 +314,7 @@ class Collector:
         return [entry async for entry in self.scan(INTENTS, work)]
 
     async def _referenced(self, intents: Sequence[Entry], work: WorkTimer) -> frozenset[str]:
-        """Return the keys of all chunks that these intents or any header reference.
+        """Return the keys of all chunks that any file header or these intents (records of unfinished writes) reference.
 
         For safety, the intents must have been read before this scans the headers (see the module docstring).
         """
@@ -324,7 +324,9 @@ class Collector:
         return frozenset(keys)
 
     async def _reap(self, intents: Sequence[Entry]) -> list[Entry]:
-        """Delete the intents whose writers have failed, and return the remaining ones."""
+        """Delete the intents (db records of unfinished writes) whose writers have failed, and return the remaining
+        ones.
+        """
         by_node: dict[str, list[Entry]] = {}
         for entry in intents:
             node = entry.value.get("node") if isinstance(entry.value, dict) else None
@@ -340,7 +342,10 @@ class Collector:
         return remaining
 
     async def _delete(self, intent: Entry) -> bool:
-        """Delete an intent from db. Return False if its writer has consumed or extended it since it was read."""
+        """Delete an intent (the record of an unfinished write) from db, and return whether it was deleted.
+
+        Returns False if its writer has removed or extended it since it was read.
+        """
         read, write = PointRead(INTENTS, intent.key, intent.version), Write("delete", INTENTS, intent.key)
         try:
             await self._transactions.commit([read], [write])

@@ -64,7 +64,9 @@ class NamespaceShards:
         return shard_of(key, SEPARATOR, self._shards)
 
     def home(self, names: tuple[str, ...]) -> int:
-        """Return the home shard of a path, in which any directory created at that path is placed."""
+        """Return a path's *home* shard: the db shard, chosen by the path's hash, in which a directory created at that
+        path is placed.
+        """
         return shard_of(SEPARATOR.join(names) or ROOT_ID, None, self._shards)
 
     def deciding(self, client: str, folder: tuple[str, ...]) -> int:
@@ -84,7 +86,8 @@ class NamespaceShards:
         return entry_key(self._names[log], name)
 
     def directory_id(self, names: tuple[str, ...], new_id: Callable[[], str]) -> str:
-        """Return a random ID, in the path's home shard, for a new directory at ``names``.
+        """Return a random ID for a new directory at ``names``, such that its entries fall in the db shard to which the
+        path hashes.
 
         Generated IDs that fall in other shards are cached for later directories.
         """

@@ -139,7 +139,11 @@ class _BatchWrite:
         return writer
 
     async def _store(self, writers: Sequence[Writer]) -> Intent | None:
-        """Open an intent for all chunks and store them. Return the intent, or None if all contents fit inline."""
+        """Store the chunks of all files, after recording them in an intent, which protects them from garbage
+        collection.
+
+        Returns the intent, or None if all contents fit inline in their headers.
+        """
         budget = INLINE_SIZE_BYTES_MAX
         pieces: list[tuple[Chunk, bytes]] = []
         for writer in writers:
@@ -225,5 +229,7 @@ class _BatchWrite:
         return headers
 
     async def end_attempts(self) -> bool:
-        """Fence off this write's attempts on all nodes, and return whether one of them had already committed."""
+        """Prevent this write's earlier attempts, on any node, from taking effect. Return whether one had already
+        committed.
+        """
         return self._request.repeated and await self._shop.transactions.end(self._request, ATTEMPTS)

@@ -38,7 +38,8 @@ class _ChunkReservation:
     attempts: int = 0
 
     async def hold(self, directory_id: str, header: Header) -> tuple[list[Read], list[Write]]:
-        """Add the header's chunks to the intent and pin them on their owners.
+        """Protect a file's chunks from garbage collection: list them in a db record (the *intent*) and pin them on
+        their owners.
 
         Returns the reads and writes that consume the intent in the header's transaction.
         """
@@ -215,7 +216,11 @@ async def _aim(
 
 
 async def _announcing(shop: WriterContext, job: Callable[[_ChunkReservation], Awaitable[T]]) -> T:
-    """Run ``job`` with an intent for the chunks that it reuses; close the intent on success, abort it on failure."""
+    """Run a rename or copy ``job`` while the chunks that it reuses are protected from garbage collection, and return
+    its result.
+
+    The protecting db record (the *intent*) is closed on success and aborted on failure.
+    """
     announced = _ChunkReservation(shop)
     try:
         result = await job(announced)

@@ -161,7 +161,10 @@ class Writer:
         await self._make_room(min(UNCOUNTED_BYTES, self.chunk_size_bytes))
 
     async def _make_room(self, size: int) -> None:
-        """Acquire enough budget slots for the buffer plus ``size`` bytes. If none is free, flush the buffer first."""
+        """Reserve enough of the node's transfer memory budget for the buffer plus ``size`` bytes.
+
+        If the budget is exhausted, the buffer's full chunks are stored first.
+        """
         room = self._shop.room
         if not self._held and len(self._buffer) + size <= UNCOUNTED_BYTES:
             return
@@ -312,7 +315,8 @@ class Writer:
         return await self._shop.replicas.fetch(chunk, low, high)
 
     async def keep(self, blocks: Sequence[bytes]) -> list[Chunk]:
-        """Split each block into chunks, add them to the intent, store them on their owners, and return them.
+        """Split each block into chunks, protect them from garbage collection, store them on their owners, and return
+        them.
 
         An empty block produces no chunks.
         """
@@ -371,7 +375,9 @@ class Writer:
             self._leave(storing=True)
 
     def _leave(self, *, storing: bool = False) -> None:
-        """Release this writer's budget slots: with ``storing`` only those of the stored batch, otherwise all."""
+        """Release this writer's share of the node's transfer memory budget: with ``storing`` only that of the stored
+        batch, otherwise all.
+        """
         slots, self._held_storing = self._held_storing, 0
         self._shop.room.storing -= slots
         if not storing:
