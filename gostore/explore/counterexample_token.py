@@ -39,7 +39,7 @@ TokenStep = tuple[str, int, Any, int]
 class Token:
     """The contents of a replay token: a counterexample and the configuration needed to reproduce it.
 
-    ``steps`` holds (kind, node, what, cut) tuples from :meth:`Walk.told`. ``what`` describes the violation.
+    ``steps`` holds one tuple per step, as :meth:`Walk.told` returns it. The field ``what`` describes the violation.
     """
 
     nodes: int
@@ -87,7 +87,10 @@ def hash_of(program: Runnable) -> str:
 
 
 class Walk:
-    """Executes steps one at a time from the initial state, and translates them to and from their form in a token."""
+    """A cursor that executes the model checker's steps one at a time, starting from the initial global state.
+
+    It also translates steps to and from the form that a replay token stores.
+    """
 
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
@@ -106,7 +109,11 @@ class Walk:
         return clone
 
     def told(self, step: Step) -> TokenStep:
-        """Convert a step that is enabled in the current state to the form that a token stores."""
+        """Convert an enabled step to the tuple (kind, node, what, cut) that a replay token stores.
+
+        The fields are those of :class:`Step`, except that a message becomes [sender, index among the sender's
+        messages], and a timer becomes its index among the node's pending timers.
+        """
         what = step.what
         if step.kind in ("message", "double"):
             sender = self.rules.nodes.messages[what].sender
@@ -196,7 +203,10 @@ def shrink_counterexample(rules: Rules, failure: Failure, always: Invariant | No
 
 
 def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Invariant | None) -> list[Step] | None:
-    """Return ``steps`` up to the first violation, or None unless they are enabled and fail in the same way."""
+    """Return ``steps`` up to the first violation if they still cause the same kind of violation as ``failure``.
+
+    Return None if they do not, or if a step is not enabled when its turn comes.
+    """
     world = rules.first()
     for index, step in enumerate(steps):
         if step not in set(rules.steps(world)):

@@ -166,9 +166,9 @@ def _taken_bytes(memory: int) -> int:
 
 
 def _too_large(taken_bytes: int) -> str:
-    """Return the message for a search that ran out of memory.
+    """Return the message for a search that ran out of memory after allocating ``taken_bytes``.
 
-    A search may use as much as a node's callbacks may, or less if less is free.
+    A search has the same memory limit as a node's callbacks (``MEMORY_BYTES_MAX``), or less if less is free.
     """
     return f"it takes more than {min(taken_bytes, MEMORY_BYTES_MAX) / (1 << 30):.2g} GiB"
 
@@ -201,10 +201,11 @@ class _SearchSession:
     _look_worlds: int = 1
 
     def run(self) -> Exploration:
-        """Run the searches for each kind of random sequence, and return the result.
+        """Run the searches for each sequence of random numbers that the nodes may draw, and return the result.
 
-        If this raises :class:`~gostore.explore.model.user_objects.HiddenStateFound`, the caller tracks more state and
-        calls it again.
+        The sequences are a fixed pseudo-random one, and two that start with the lowest and the highest value. If this
+        raises :class:`~gostore.explore.model.user_objects.HiddenStateFound`, the caller tracks more state and calls it
+        again.
         """
         self.worlds, self.stopped, self.repeats = 0, "", True
         memory = data_bytes() or 0
@@ -231,7 +232,11 @@ class _SearchSession:
         return self._complete(ended)
 
     def _is_the_same(self, rules: Rules, answers: str) -> bool:
-        """Return whether the completed search of ``rules`` also covers the random sequence ``answers``."""
+        """Return whether the nodes would behave as in the completed search of ``rules`` with other random numbers.
+
+        ``answers`` names those numbers: ``any``, ``lowest`` or ``highest``. If the result is true, they need no search
+        of their own.
+        """
         others = self.config.rules(rules.network, self.budget, answers).nodes
         looks_inside = self.always is not None and self.config.peek is None
         return is_random_independent(rules.nodes, others, looks_inside=looks_inside)
@@ -298,9 +303,9 @@ class _SearchSession:
         return None
 
     def _turns(self) -> Iterator[tuple[int, int]]:
-        """Yield the index of the search to run next, and the number of states in its turn.
+        """Yield the turns in which the searches of the network models alternate: (index of a search, states to visit).
 
-        The schedule never depends on time, so every machine gets the same result.
+        The turns never depend on time, so every machine gets the same result.
         """
         last = len(self.searches) - 1
         if self.budget.crashes and isinstance(self.searches[last], DuplicatingSearch):

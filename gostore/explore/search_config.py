@@ -43,9 +43,10 @@ class Setup:
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
 
     def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
-        """Build new transition rules for a network model, a budget and a kind of random sequence (``answers``).
+        """Build the transition rules that the model checker searches, for a network model and a fault budget.
 
-        The rules may raise :class:`HiddenStateFound`, so use them within :meth:`settled`.
+        ``answers`` selects the random numbers that the nodes draw: ``any``, ``lowest`` or ``highest``. The rules may
+        raise :class:`HiddenStateFound`, so use them within :meth:`settled`.
         """
         numbered = {
             client * REQUESTS_MAX + position: ask
@@ -68,8 +69,10 @@ class Setup:
         return Rules(nodes, clients, network, budget, self.peek, self.start)
 
     def settled(self, work: Callable[[], T]) -> T:
-        """Call ``work`` and return its result, restarting it whenever :class:`HiddenStateFound` reveals more state to
-        track.
+        """Call ``work`` and return its result, restarting it whenever the protocol turns out to use untracked state.
+
+        Each :class:`HiddenStateFound` names such state, such as the clock or a global variable, which the next attempt
+        tracks. Raises :class:`BadRequest` after :data:`PARTS_MAX` attempts.
         """
         for _ in range(PARTS_MAX):
             try:

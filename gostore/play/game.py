@@ -107,7 +107,10 @@ class Game:
         return self.take((step.kind, node, what, cut))
 
     def take(self, told: GameTokenStep) -> Position:
-        """Take a step that is given in the form that a token stores; otherwise the same as :meth:`act`."""
+        """Take a step that is encoded as in a replay token, and return the new position in the game tree.
+
+        If the step was already tried here, the game moves to the existing position. Raises :class:`BadRequest`.
+        """
         if self.now.wrong:
             raise BadRequest("this run has ended: go back, and try something else")
         for child in self.now.children:

@@ -233,7 +233,11 @@ def open_failure(found: Setup, token: Token, always: Invariant | None) -> Player
 def make_player(
     found: Setup, always: Invariant | None, answers: str = "any", *, timers: int = TIMERS, crashes: int = CRASHES
 ) -> Player:
-    """Return a new game for a search configuration, in which every kind of fault is allowed and checked."""
+    """Return the widget for a new game with the nodes, clients and check of the search configuration ``found``.
+
+    The player may use ``timers`` timer expiries and ``crashes`` crashes, and may duplicate messages unless channels are
+    FIFO. ``always`` is the invariant, and ``answers`` selects the random numbers that the nodes draw.
+    """
     budget = Budget(timers, crashes, 0 if found.channels == "fifo" else DOUBLES)
     return Player(found, budget, always, f"You are the network of {found.programs[0].name}", answers)
 

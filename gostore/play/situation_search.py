@@ -1,4 +1,7 @@
-"""Searches random executions for a short one in which a given situation occurs, so that a player can continue it."""
+"""Searches random executions for a short one that contains a given situation, such as a lost message or a restart.
+
+A player can then continue that execution in the interactive game.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: in
 
 
 def count_situations(game: Game) -> Facts:
-    """Count the situations that occurred on the path to the game's current position."""
+    """Count the situations, such as lost messages and restarts, on the path to the game's current position."""
     facts = Facts().read(GameJournal(game).events)
     for position in game.path():
         facts.saves |= any(outcome.cuts for outcome in position.outcomes)
@@ -50,9 +53,9 @@ def count_situations(game: Game) -> Facts:
 
 
 def find_situation_steps(found: Setup, situation: str, always: Invariant | None) -> list[GameTokenStep]:
-    """Return the steps of a short execution in which ``situation`` occurs, trying lengths in increasing order.
+    """Return the steps of a short random execution that contains ``situation``, such as "a message was lost".
 
-    Raises :class:`BadRequest` if none is found.
+    Lengths are tried in increasing order. Raises :class:`BadRequest` if no such execution is found.
     """
     for length in range(1, STEPS + 1):
         for seed in range(RUNS_EACH):

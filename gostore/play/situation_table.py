@@ -1,4 +1,7 @@
-"""A coverage table for a passing check: which situations occurred, with a button to reproduce each of them."""
+"""A coverage table for a passing check: which situations, such as a lost message or a restart, occurred in its runs.
+
+Each situation has a button that reproduces it.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,10 @@ class Situations:
 
     @property
     def playable(self) -> bool:
-        """Whether :meth:`make` is available, which requires the protocol class to be in this process."""
+        """Whether :meth:`make` can open a game that reproduces a row of this report.
+
+        The protocol class must be in this process, and the model checker must be able to run it.
+        """
         return self._config is not None
 
     def make(self, situation: str | int) -> Player:
@@ -125,9 +131,10 @@ class SituationTable(FallbackWidget):
 
 
 def situations_of(clusters: Any, check: Any = None) -> Situations:
-    """Count the situations in one or more runs of a protocol.
+    """Return a coverage report: how often each situation, such as a lost message, occurred in runs of a protocol.
 
-    ``check`` is the property that the games will check, as for :func:`gostore.check`.
+    ``clusters`` is one cluster or several. ``check`` is the property to check in the games that the report can open, as
+    for :func:`gostore.check`.
     """
     runs = list(clusters) if isinstance(clusters, Iterable) else [clusters]
     counts: Counter[str] = Counter()
@@ -144,7 +151,10 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
 
 
 def _setup_of(run: Any, check: Any) -> tuple[Setup | None, Invariant | None]:
-    """Return the setup and invariant for playing a run's protocol, or ``(None, None)``, as for real processes."""
+    """Return the search configuration and the invariant with which a run's protocol can be played as a game.
+
+    Return ``(None, None)`` if it cannot be played, for example because its nodes ran as real processes.
+    """
     if not hasattr(run, "programs"):
         return None, None
     judge, always = normalize_checks(check, None)
@@ -161,7 +171,10 @@ def _setup_of(run: Any, check: Any) -> tuple[Setup | None, Invariant | None]:
 
 
 def situations_of_search(found: Setup, always: Invariant | None, budget: Budget) -> Situations:
-    """Count the situations in a random sample of the executions that a search covers."""
+    """Return a coverage report for a search: how often each situation, such as a lost message, occurs.
+
+    The counts come from a random sample of the executions that the search covers.
+    """
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
     for seed in range(ORDERS):

@@ -30,7 +30,10 @@ SITUATIONS: Final = (OVERLAP, INSIDE, CROSSED, OVERTAKEN, TWICE, LOST, RESTARTED
 
 @dataclass(slots=True)
 class Facts:
-    """Counts the situations in one run: :meth:`read` takes its events in time order and updates ``found``."""
+    """Counts the situations that common bugs need, such as lost messages and overlapping requests, in one run.
+
+    :meth:`read` takes the run's events in time order and updates the counts in ``found``.
+    """
 
     found: Counter[str] = field(default_factory=Counter)
     asked: bool = False
@@ -112,7 +115,11 @@ class Facts:
         self._latest[sender, to, life] = max(latest, number)
 
     def possible(self, channels: str) -> list[str]:
-        """Return the situations that can occur at all, given the protocol's observed behaviour and its channels."""
+        """Return the situations, such as "a message arrived twice", that can occur at all with this protocol.
+
+        FIFO ``channels`` rule out reordering and duplicates. Situations that need requests, a lock or saves are omitted
+        if the run showed none.
+        """
         never = {
             OVERLAP: not self.asked,
             INSIDE: not self.locks,

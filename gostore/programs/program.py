@@ -134,7 +134,10 @@ MARK: Final = "#!program "
 
 
 def runnable_of(source: PolicySource, place: str) -> Runnable:
-    """Decode ``source`` in a node process: return a protocol class, or a program that runs in directory ``place``."""
+    """Return what a node process must run, given its serialized description ``source``.
+
+    The result is a compiled protocol class, or an external program with the working directory ``place``.
+    """
     if not source.source.startswith(MARK):
         return ClassProgram(source)
     spec = json.loads(source.source.removeprefix(MARK))

@@ -54,9 +54,10 @@ def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runna
 def open_programs(
     program: Runnable, others: Mapping[str, Runnable]
 ) -> tuple[Runnable, dict[str, Runnable], list[Callable[[], None]]]:
-    """Open ``program`` and ``others`` for one cluster, and return them with the functions to call at its shutdown.
+    """Give each external program among ``program`` and ``others`` a process supervisor for one cluster.
 
-    External programs need this because they run in separate processes. Protocol classes are returned unchanged.
+    Return both arguments with these programs replaced by their supervised copies, and the functions to call when the
+    cluster shuts down. Protocol classes are returned unchanged.
     """
     instances = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
     closers = [instance.close for instance in instances.values() if hasattr(instance, "close")]
@@ -77,7 +78,10 @@ def auxiliary_programs(program: Runnable) -> dict[str, Runnable]:
 
 
 def refuse_store_options(**options: Any) -> None:
-    """Raise :class:`ConfigError` if any of ``options`` is set; they apply to the full store, not to a protocol."""
+    """Raise :class:`ConfigError` if any of ``options`` is set for a cluster that runs only a user's protocol class.
+
+    These options apply only to a cluster that runs GoStore's own storage system.
+    """
     for name, value in options.items():
         if value:
             raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this")

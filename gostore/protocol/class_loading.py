@@ -23,8 +23,8 @@ from gostore.usercode.runtime.loader import Code
 class StartArguments(TypedDict):
     """The keyword arguments of :meth:`Runnable.core`: the inputs with which one incarnation of a node starts.
 
-    ``note`` receives text that is printed before the core exists. Lab checks implement :class:`Runnable` themselves, so
-    these arguments must stay stable.
+    ``note`` receives text that the protocol prints while its class is still loading. The graders of the labs implement
+    :class:`Runnable` themselves, so these arguments must stay stable.
     """
 
     life: int
@@ -59,7 +59,10 @@ class Program:
         self._code = Code(source)
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
-        """Create the core for one incarnation of a node; see :class:`Runnable`. Exceptions of the source propagate."""
+        """Load a fresh copy of the protocol class, and return the :class:`Core` that runs it for one start of a node.
+
+        Exceptions that the user's source raises while it is loaded propagate.
+        """
         life, rng, saved = start["life"], start["rng"], start["saved"]
         outside = ProtocolEnvironment(rng, start["note"], start["clock"])
         if life > 1:  # the user may have edited the imported modules since the previous start

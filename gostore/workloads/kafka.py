@@ -100,9 +100,9 @@ class Kafka(Workload):
         return Request("poll", {"offsets": dict(offsets)}, {"msgs": MESSAGES}, result, argument=dict(offsets))
 
     def last(self, worker: int, process: int) -> Request | None:
-        """Return the next final poll, or None once the worker has read up to the last acknowledged offsets.
+        """Return the next poll with which the client ``worker`` rereads all logs from offset 0 at the end of the run.
 
-        The final polls start again from offset 0.
+        Return None once it has read past the last acknowledged offset of every key.
         """
         offsets = self._last.setdefault(worker, dict.fromkeys(self._sent, 0))
         if all(offsets[key] > highest for key, highest in self._acknowledged.items()):

@@ -56,11 +56,17 @@ class Workload:
         return None
 
     def next(self, worker: int, process: int) -> Request | None:
-        """Return the next request of ``worker``, which acts as ``process``, or None if it has nothing to do now."""
+        """Return the next request of the client with the index ``worker``, or None if it has nothing to do now.
+
+        ``process`` is the client's current identity in the history, which changes after an unknown outcome.
+        """
         raise NotImplementedError
 
     def last(self, worker: int, process: int) -> Request | None:
-        """Return the next final read of ``worker``, or None once it has read everything."""
+        """Return the next read with which the client ``worker`` observes the final state, after the load has ended.
+
+        Return None once it has read everything.
+        """
         return None
 
     def done(self, request: Request, worker: int, result: Any) -> None:

@@ -51,7 +51,10 @@ class FailureTrace:
         return course
 
     def only(self, places: frozenset[int]) -> Walk | None:
-        """Execute only the steps with the indexes ``places``. Return the walk, or None if they cause a violation."""
+        """Execute a subset of the counterexample: only the steps with the indexes ``places``, in order.
+
+        Return the :class:`Walk` that holds the resulting global state, or None if these steps cause a violation.
+        """
         walk = Walk(self.rules)
         for index in sorted(places):
             try:
@@ -62,9 +65,9 @@ class FailureTrace:
 
 
 def resolve_token_step(walk: Walk, told: TokenStep) -> Step:
-    """Convert a token's step to a :class:`Step` in the walk's current state.
+    """Convert a step of a replay token to a :class:`Step` in the global state that ``walk`` has reached.
 
-    A message that is no longer in flight is delivered as a duplicate, which consumes nothing.
+    Unless channels are FIFO, a message that is no longer in flight is delivered as a duplicate, which consumes nothing.
     """
     step = walk.step_of(told)
     if step.kind not in ("message", "double") or walk.rules.network == "fifo":

@@ -44,10 +44,11 @@ STEPS_MAX: Final = 2_000
 
 @dataclass(slots=True)
 class RecoverabilitySearch:
-    """Searches the fault-free continuations of global states, to decide whether a violation is unavoidable.
+    """Decides whether a violation is unavoidable from a global state, by searching its fault-free continuations.
 
-    If ``answers`` is true, a request that never gets a reply counts as a violation. The limits ``worlds_max`` and
-    ``end_s`` apply to all queries together.
+    In such a continuation every message arrives exactly once, and no new request, timer expiry or crash occurs. If
+    ``answers`` is true, a request that never gets a reply counts as a violation. The limit on visited states
+    (``worlds_max``) and the deadline (``end_s``) apply to all queries together.
     """
 
     rules: Rules
@@ -86,7 +87,10 @@ class RecoverabilitySearch:
         return True
 
     def seems_lost(self, world: GlobalState) -> bool:
-        """Return whether all of :data:`DRAWN` random continuations violate the property."""
+        """Estimate whether a violation is unavoidable from the global state ``world``, by sampling.
+
+        Return whether all of :data:`DRAWN` random fault-free continuations violate the property.
+        """
         return all(self.breaks(world) for _ in range(DRAWN))
 
     def is_fatal(self, world: GlobalState, step: Step) -> bool:
@@ -119,7 +123,7 @@ class RecoverabilitySearch:
         return after is None or self.breaks(after)
 
     def _others(self, world: GlobalState, node: int) -> list[Step]:
-        """Return the enabled steps of all nodes except ``node``. Client requests count only if there are no others."""
+        """Return the fault-free steps of all nodes except ``node`` or, if there are none, their clients' requests."""
         others = [step for step in self.steps(world) if step.node != node]
         if others:
             return others

@@ -51,9 +51,10 @@ def find_stale_overwrite(course: FailureTrace, place: int) -> StaleOverwrite | N
 
 
 def _is_old(course: FailureTrace, index: int, learned: int) -> bool:
-    """Return whether a step delivers a message that was sent without causal knowledge of the step ``learned``.
+    """Return whether the step ``index`` delivers a message whose sending does not causally follow the step ``learned``.
 
-    A message that causally follows that step, such as the release of a lock, reverts the state legitimately.
+    Only such a message can be stale. One that does follow that step, such as the release of a lock, may legitimately
+    revert the node's state.
     """
     if index not in course.sources:
         return False

@@ -150,7 +150,11 @@ class JournalContinuation:
                       text="")  # fmt: skip
 
     def _judge(self, world: GlobalState, always: Invariant, peek: str | None) -> None:
-        """Mark the events that show an invariant violation: each involved node's ``peek`` reply, or its last event."""
+        """Add to ``about`` the events that show an invariant violation, one for each node that the violation needs.
+
+        That is the node's last event or, with ``peek``, a new event for its reply to the request of that name, which is
+        what the invariant inspects.
+        """
         nodes = self._rules.apps(world.nodes)
         guilty = minimal_failing_subset(
             list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})

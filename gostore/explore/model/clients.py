@@ -32,10 +32,11 @@ class ClientState(NamedTuple):
 class InitialHistory(NamedTuple):
     """A summary of the client history before the search began, when it starts from a running simulation.
 
-    ``known`` and ``lost`` initialize the first :class:`ClientState`. ``open`` maps the numbers that nodes use for
-    unanswered requests to their numbers in ``lost``. ``calm`` is true if no message was lost and no node crashed, so
-    that every request must get a reply. ``waits`` maps a client to its request in ``lost`` that must be answered before
-    the client continues.
+    ``known`` is the property monitor's state after that history, and ``lost`` lists the earlier requests that may still
+    take effect; both initialize the first :class:`ClientState`. ``open`` maps the numbers that nodes use for unanswered
+    requests to their numbers in ``lost``. ``calm`` is true if no message was lost and no node crashed, so that every
+    request must get a reply. ``waits`` maps a client to its request in ``lost`` that must be answered before the client
+    continues.
     """
 
     known: Any
@@ -140,7 +141,11 @@ class Clients:
         )
 
     def at_end(self, number: int) -> str:
-        """Return the monitor's violation, or "", for an execution that ends in the client state ``number``."""
+        """Ask the property monitor whether an execution may end in the client state ``number``.
+
+        Return a description of the violation, such as a request that waits for ever, or "". The check is skipped if a
+        message was lost or a node crashed before the search began.
+        """
         if not self._before.calm:
             return ""
         front = self.fronts[number]

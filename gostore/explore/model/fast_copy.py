@@ -68,9 +68,10 @@ class FastCopier:
         return self._refreeze() if _requests_seen[0] else data.getvalue()
 
     def _refreeze(self) -> bytes | None:
-        """Finish a :meth:`freeze` in which the pickler met requests, which are slow to pickle.
+        """Finish serializing a protocol object that holds client requests, which are slow to pickle.
 
-        If only top-level attributes refer to them, remember these attributes and freeze again without pickling them.
+        If only top-level attributes refer to them, remember these attributes and call :meth:`freeze` again without
+        pickling them. Return the bytes, or None if the fast path does not apply.
         """
         requests = {name: value for name, value in vars(self._core.app).items() if type(value) is Request}
         if not self._requests and len(requests) == _requests_seen[0] == len(set(map(id, requests.values()))):
@@ -82,7 +83,10 @@ class FastCopier:
         return self._data.getvalue()
 
     def thaw(self, frozen: bytes, core: Core | None = None) -> Any:
-        """Return a new copy of a frozen object, attached to ``core`` if given and otherwise to the original core."""
+        """Rebuild a protocol object from the bytes that :meth:`freeze` returned, and return the new copy.
+
+        The copy belongs to the node that ``core`` runs; the default is the original's node.
+        """
         core = _thawing[0] = core or self._core
         attributes, requests = pickle.loads(frozen)  # noqa: S301 - produced by freeze()
         if "me" in attributes:

@@ -28,7 +28,11 @@ _APART: Final = 1e-9
 
 
 def first_unique_id(place: int, life: int) -> int:
-    """Return the initial counter for the unique IDs of the node with index ``place``, in its incarnation ``life``."""
+    """Return the first value of the counter from which a node's large random draws get unique values.
+
+    The node's index ``place`` and its incarnation number ``life`` form the high bits, so each incarnation of each node
+    has its own range.
+    """
     return (place << 20 | life) << 20
 
 

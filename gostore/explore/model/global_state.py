@@ -100,13 +100,17 @@ class Rules:
         self.count = len(nodes.names)
 
     def again(self, network: str, budget: Budget) -> Rules:
-        """Return rules with another network model and budget, sharing the memoized transitions of these nodes."""
+        """Return a copy of these transition rules with another network model and fault budget.
+
+        The copy shares the memoized node transitions, so callbacks that have already run need not run again.
+        """
         return Rules(self.nodes, self.clients, network, budget, self._peek, self._start)
 
     def first(self) -> GlobalState:
-        """Return the initial global state: all nodes freshly started, or the state of the ``start`` simulation.
+        """Return the initial global state, in which all nodes have just started.
 
-        Raises :class:`ViolationFound`.
+        If the search starts from a running simulation, return the state of that simulation instead. Raises
+        :class:`ViolationFound`.
         """
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network == "fifo" else 0
         world = GlobalState((-1,) * self.count, self.clients.first, queues, self.budget)
@@ -134,7 +138,10 @@ class Rules:
         return world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
 
     def sent_before(self, first: GlobalState | None) -> list[list[int]]:
-        """Return the messages that each node has sent in the initial state; with ``start``, those in flight."""
+        """Return, for each node, the numbers of the messages that it has sent before the first step.
+
+        If the search starts from a running simulation, these are the messages in flight in the initial state ``first``.
+        """
         if self._start is None or first is None:
             return [list(self.nodes.start(node).sent) for node in range(self.count)]
         sent: list[list[int]] = [[] for _ in range(self.count)]
@@ -296,8 +303,9 @@ class Rules:
         return outcome.state == world.nodes[step.node] and not outcome.sent and not any(outcome.told)
 
     def apps(self, nodes: Iterable[int]) -> dict[str, Any]:
-        """Return the argument for an invariant: each running node's object by name or, with ``peek``, its reply.
+        """Return the argument for the user's invariant: the protocol object of each running node, by node name.
 
+        If the search has the option ``peek``, each value is instead the node's reply to the request of that name.
         ``nodes`` holds the state numbers of all nodes. The objects are for reading only.
         """
         states, by_name = self.nodes.states, {}
@@ -310,7 +318,10 @@ class Rules:
         return by_name
 
     def _answer(self, state: int) -> Any:
-        """Return the node's reply to the ``peek`` request, or None unless it replies immediately and successfully."""
+        """Return the reply that a node in ``state`` would give to the request with which the invariant probes it.
+
+        The option ``peek`` names that request. The result is None unless the node replies immediately and successfully.
+        """
         replies = self.nodes.after(state, Event("request", PEEK)).told.replies
         return unpack(replies[0][2]) if replies and replies[0][1] else None
 

@@ -93,7 +93,7 @@ class LinearizabilityMonitor(PropertyMonitor):
         """The initial monitor state. A state pairs each key that has been used with its possible linearizations."""
 
     def _call(self, request: int, ok: bool, data: bytes) -> Call | None:
-        """Return the model's call for a request with this reply, or None if the request failed and had no effect."""
+        """Convert a request and its reply to a call of the sequential specification; None if it had no effect."""
         if (request, ok, data) not in self._answers:
             call = None
             if ok:
@@ -152,7 +152,10 @@ class LinearizabilityMonitor(PropertyMonitor):
         return True
 
     def _settled(self, state: State, after: tuple[int | Call, ...]) -> PartialLinearization | None:
-        """Return the linearization with its leading completed calls applied to ``state``; None if it is invalid."""
+        """Normalize a partial linearization: apply the completed calls at the front of ``after`` to ``state``.
+
+        Return the result, or None if the sequential specification does not allow this order of operations.
+        """
         if not self._runs(state, after):
             return None
         applied = 0
@@ -162,7 +165,11 @@ class LinearizabilityMonitor(PropertyMonitor):
         return PartialLinearization(state, after[applied:])
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        """Describe a pending request that the model would allow to complete, as it now waits for ever; else ""."""
+        """Describe a request that is still unanswered at the end of an execution, or return "" if there is none.
+
+        A request counts only if the sequential specification would let it complete in every possible linearization,
+        such as a request for a lock that is free.
+        """
         by_key = dict(known)
         for request in waiting:
             if request not in self._operations:

@@ -48,7 +48,7 @@ class Constants:
         self._indexes: dict[int, int] = {id(value): index for index, value in enumerate(self.found)}
 
     def place_of(self, value: object) -> int:
-        """Return the index of a constant in the table, adding it if it is new."""
+        """Return the index of ``value`` in the table of objects that all state copies share, adding it if it is new."""
         index = self._indexes.get(id(value))
         if index is None:
             index = self._indexes[id(value)] = len(self.found)
@@ -72,12 +72,15 @@ class Constants:
         return data.getvalue()
 
     def thaw(self, data: bytes, core: Core | None = None) -> Any:
-        """Return a new copy of a frozen state. If ``core`` is given, the copy refers to it instead of the original."""
+        """Rebuild a node's state from the bytes that :meth:`freeze` returned, and return the new copy.
+
+        If ``core`` is given, the copy refers to that core and its ``me`` instead of the original ones.
+        """
         return self.thawed(data, self.found if core is None else [core, core.me, *self.found[2:]])
 
     @staticmethod
     def thawed(data: bytes, constants: list[Any]) -> Any:
-        """Return a new copy of a frozen state, resolving its references to constants in the table ``constants``."""
+        """Deserialize a node's state, looking up the objects that all copies share by their index in ``constants``."""
         return _Thawer(io.BytesIO(data), constants).load()
 
 
@@ -114,7 +117,10 @@ class _Thawer(pickle.Unpickler):
 
 
 def constant(place: int) -> Any:
-    """Mark a reference to a constant in frozen data. :class:`_Thawer` replaces this function with a table lookup."""
+    """Stand in pickled state for the shared object (such as a class or function) with the table index ``place``.
+
+    This function is never called: the unpickler :class:`_Thawer` replaces it with a table lookup.
+    """
     raise AssertionError("only a thawer knows the constants")
 
 

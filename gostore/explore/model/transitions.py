@@ -246,9 +246,10 @@ class NodeTransitions:
     # outcomes
 
     def _perform(self, effects: _EffectCollector, ran: CallbackResult) -> Outcome:
-        """Turn a callback's actions into an :class:`Outcome`.
+        """Turn a callback's actions into an :class:`Outcome`: the node's next state, messages and other effects.
 
-        The main outcome assumes that every save reaches the disk; its ``cuts`` cover a crash before each save.
+        The outcome assumes that every save reaches the disk. Its ``cuts`` are the alternatives in which the node
+        crashes just before one of its first :data:`CUTS_MAX` saves is durable.
         """
         cuts: list[Outcome] = []
         for batch in ran.batches:

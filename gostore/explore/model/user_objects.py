@@ -30,8 +30,8 @@ NODES_MAX: Final = 16
 class HiddenStateFound(Exception):
     """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
 
-    ``what`` identifies that state: :data:`CLOCK`, :data:`NAMES` (see :class:`FixedRandom`), a global variable
-    ``("", name)`` or a class attribute ``(class, name)``.
+    ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`NAMES` (the counter of unique random IDs in
+    :class:`FixedRandom`), a global variable ``("", name)`` or a class attribute ``(class, name)``.
     """
 
     def __init__(self, what: tuple[str, str]) -> None:
@@ -79,9 +79,10 @@ class RemoteProgramHost(Protocol):
     """A program whose code runs in another process, and which therefore provides its own :class:`Callbacks`."""
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> Callbacks:
-        """Return the runner for this program's callbacks.
+        """Return the object through which the model checker runs this program's callbacks in the other process.
 
-        ``answers`` is the kind of random sequence; the other arguments are as for :class:`LocalCallbacks`.
+        ``answers`` selects the random numbers that the nodes draw: ``any``, ``lowest`` or ``highest``. The other
+        arguments are as for :class:`LocalCallbacks`.
         """
         ...
 
@@ -212,9 +213,7 @@ class LocalCallbacks:
 
 
 def _checked(actions: list[Action]) -> list[Action]:
-    """Return ``actions`` unchanged, unless a :class:`HiddenStateFound` aborted the callback; in that case re-raise
-    it.
-    """
+    """Return a callback's ``actions``, or re-raise the :class:`HiddenStateFound` that aborted the callback."""
     for action in actions:
         if isinstance(action, Failed) and isinstance(action.error, HiddenStateFound):
             raise action.error
@@ -260,7 +259,10 @@ class _NodeInstance:
             self._sizes.append((owner, names, len(names)))
 
     def _is_foreign(self, value: Any) -> bool:
-        """Return whether ``value`` cannot be copied, as with library objects. Then only its replacement is detected."""
+        """Return whether the value of a global variable or class attribute cannot be copied, as with library objects.
+
+        The search notices when such a variable is rebound, but not when its value is modified in place.
+        """
         try:
             self.test(value)
         except UncomparableValue:
@@ -268,8 +270,9 @@ class _NodeInstance:
         return False
 
     def compare(self) -> None:
-        """Raise :class:`HiddenStateFound` if a callback has added a variable, or rebound one that was assumed
-        constant.
+        """Raise :class:`HiddenStateFound` if a callback has added or rebound a variable that the search does not track.
+
+        This applies to the global variables and class attributes of the protocol's module.
         """
         for owner, names, name, value in self._fixed:
             if names.get(name) is not value:
@@ -335,7 +338,10 @@ class _NodeInstance:
         self._set(state)
 
     def _own(self, value: Any, here: Mapping[str, Any]) -> Any:
-        """Map a constant of the other instance (a class, function or random generator) to its counterpart here."""
+        """Map a class, function or random generator from another load of the protocol's module to its counterpart here.
+
+        ``here`` holds this load's definitions by name. A value without a counterpart is returned unchanged.
+        """
         if isinstance(value, random.Random):
             return self._constants.found[2]
         if isinstance(value, type | types.FunctionType) and value.__name__ in here:

@@ -349,9 +349,11 @@ class CounterexampleReplay:
 
 
 def perform(token: Token, found: Setup, always: Invariant | None = None) -> CounterexampleReplay:
-    """Replay the steps of a token in a simulation, trying seeds until the disks match those of the search.
+    """Replay the steps of a counterexample's token in a simulated cluster, and return the result.
 
-    Raises :class:`BadRequest` if the class does not behave as it did in the search.
+    The seed decides which unfinished writes survive a simulated crash, so up to :data:`SEEDS_MAX` seeds are tried until
+    the disks match those of the search. Raises :class:`BadRequest` if the protocol class does not behave as it did in
+    the search.
     """
     for seed in range(SEEDS_MAX):
         director = Director(token, found, always, seed)

@@ -139,7 +139,10 @@ class _RecordedReads:
         return Clock(read, read if facts["virtual"] else None, facts["begun_s"], self._through)
 
     def _next(self, kind: type, otherwise: Callable[[], Any]) -> Any:
-        """Return the next recorded value of type ``kind``, or ``otherwise()`` if a modified class reads more."""
+        """Return the next value of type ``kind`` that the callback read from a clock or entropy source when recorded.
+
+        If none is left, because a modified protocol class reads more values, return ``otherwise()``.
+        """
         while self.left:
             if type(value := self.left.popleft()) is kind:
                 return value
@@ -178,7 +181,10 @@ class _ReplayDriver(Driver):
 
 
 class _ReplayWire(NodeWire):
-    """The wire of one node incarnation during a replay. It holds messages and timers instead of scheduling them."""
+    """The interface to the network, clients and timers that one incarnation of a node uses during a replay.
+
+    It holds messages and timers until their recorded step instead of scheduling them.
+    """
 
     _cluster: Any
 

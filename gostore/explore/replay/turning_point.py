@@ -71,7 +71,11 @@ class RecordedTurningPointSearch:
         return last
 
     def _is_lost(self, moment: int, given: RecordedStep | None = None) -> bool:
-        """Return whether the violation is unavoidable after ``moment`` steps or, with ``given``, after that input."""
+        """Return whether the violation is unavoidable after the first ``moment`` steps of the recording.
+
+        If ``given`` is a recorded step, return instead whether taking it from there makes the violation unavoidable,
+        however long it is delayed.
+        """
         config = self._setup(moment)
         if config is None:
             return True

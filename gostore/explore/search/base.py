@@ -50,12 +50,13 @@ class Failure:
 
 
 class SearchMove(NamedTuple):
-    """The precomputed effect of one event in one node state, as changes to the key and mask of a global state.
+    """The precomputed effect of one event in one node state, as changes to the two integers that encode a global state.
 
-    ``added`` is added to the key. ``sent`` has the bits of the new messages, and ``gone`` the bit of the consumed
-    message. ``outcomes`` holds the outcomes that clients may observe. ``cost`` has the bits of each budget from which
-    the step uses one unit. ``ends`` is true if the step includes a crash of the node: after the first outcome if there
-    are two, otherwise before.
+    The *key* packs the state numbers of nodes and clients; the *mask* has bits for the messages in flight and for the
+    timer expiries, crashes and duplicates that the budget still allows. ``added`` is added to the key. ``sent`` has the
+    bits of the new messages, and ``gone`` the bit of the consumed message. ``outcomes`` holds the outcomes that clients
+    may observe. ``cost`` has the bits of each budget from which the step uses one unit. ``ends`` is true if the step
+    includes a crash of the node: after the first outcome if there are two, otherwise before.
     """
 
     added: int
@@ -68,11 +69,11 @@ class SearchMove(NamedTuple):
 
 @dataclass(slots=True)
 class _NodeMoves:
-    """The cached moves for one node state. Sets of messages are bit masks.
+    """The cached transitions ("moves") out of one node state. Sets of messages are bit masks.
 
     ``useless`` is the set of messages that have no effect in this state. ``moves`` maps a set of deliverable messages
-    to their effects: a list of free moves, and a list of moves that use the budget. ``others`` holds the moves for
-    timers and restarts.
+    to their effects: a list of free moves, and a list of moves that use the budget of crashes and duplicates.
+    ``others`` holds the moves for timers and restarts.
     """
 
     node: int
@@ -311,10 +312,11 @@ class Search:
         self._position = position
 
     def _latest(self, index: int, key: int) -> tuple[int, int, bool]:
-        """Return the node of the step that led to this state, the mask before it, and whether the clients changed.
+        """Return (node, mask before it, whether the clients changed) for the step that led to the state ``index``.
 
-        This supports partial-order reduction. Steps of two different nodes commute, so after a step of one node the
-        search skips steps of lower-numbered nodes that were already enabled. It tries them in the other order anyway.
+        The mask is the bit set of messages in flight and remaining fault budget. This supports partial-order reduction.
+        Steps of two different nodes commute, so after a step of one node the search skips steps of lower-numbered nodes
+        that were already enabled. It tries them in the other order anyway.
         """
         parent = self._parents[index]
         if parent < 0:
@@ -350,9 +352,10 @@ class Search:
             self._judge(key)
 
     def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[SearchMove]) -> None:
-        """Queue the successors for those ``moves`` that the remaining budget allows.
+        """Queue the successor states for those transitions in ``moves`` that the remaining budget allows.
 
-        All of them use some budget, except for starting a node that is down.
+        The budget limits timer expiries, crashes and duplicates. Each of the transitions uses some of it, except for
+        starting a node that is down.
         """
         for added, sent, outcomes, gone, cost, ends in moves:
             left, last = mask & cost, self._lowest & cost
@@ -549,11 +552,17 @@ class Search:
         return steps + self._echoes(parents[0])
 
     def _echoes(self, index: int) -> list[Step]:
-        """Return the deliveries that were applied eagerly to the state ``index``, because they only add messages."""
+        """Return the deliveries that were folded into the state ``index`` because they only cause more messages.
+
+        This base class folds in none; the search for a duplicating network overrides the method.
+        """
         return []
 
     def _found_as(self, index: int) -> tuple[int, int]:
-        """Return the key and mask that the state ``index`` had when it was found, before any eager deliveries."""
+        """Return the encoding (key, mask) of the global state ``index`` as it was first reached.
+
+        A subclass may since have added the responses to deliveries that change no node's state.
+        """
         return self._numbers_at(index)
 
     def _step_between(self, parent: int, index: int) -> Step:

@@ -123,7 +123,11 @@ class DuplicatingSearch(Search):
         self._position = position
 
     def _learn(self, state: _NodeMoves, mask: int) -> None:
-        """Classify the new messages in ``mask`` by their effect in this node state: moving, echoing or none."""
+        """Classify the messages in the bit set ``mask`` that are new to this node state by their effect on it.
+
+        A message is ``moving`` if it changes the state, has a visible effect or allows a crash during a save. It is
+        ``echoing`` if it only makes the node send messages.
+        """
         new = mask & self._inbox[state.node] & ~state.known
         state.known |= new
         for position in bits(new):
@@ -137,7 +141,10 @@ class DuplicatingSearch(Search):
                 state.echoing |= bit
 
     def _echo(self, state: _NodeMoves, echoing: int) -> int:
-        """Compute and cache the set of messages that a node sends in response to the messages ``echoing``."""
+        """Return and cache the bit set of the messages that a node sends in response to those in ``echoing``.
+
+        ``echoing`` is a bit set of messages that leave the node's state unchanged.
+        """
         sent = 0
         for position in bits(echoing):
             sent |= self._sent(self._outcome(state.number, Event("message", position - self._head)))
@@ -145,7 +152,10 @@ class DuplicatingSearch(Search):
         return sent
 
     def _grow(self, key: int, mask: int, index: int) -> bool:
-        """Replace the mask of the state ``index`` with a larger one. Return False if another state subsumes it."""
+        """Give the global state ``index`` a new ``mask`` (a bit set) with more messages in flight.
+
+        Return False, leaving the state unchanged, if another known state then subsumes it; otherwise return True.
+        """
         old_mask, known_masks = self._masks[index], self._seen[key]
         if isinstance(known_masks, set):
             if mask in known_masks:
