@@ -290,7 +290,7 @@ class DbConfig(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class RaftConfig(Section):
-    """Timing settings for all Raft groups of a node: the masters' group and the shards' groups."""
+    """Timing settings for all Raft groups of a node: the group that replicates the membership, and one per shard."""
 
     election_timeout_s: float = setting(
         0.0,

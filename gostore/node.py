@@ -177,7 +177,7 @@ class Node(StoppableNode):
         await start()
 
     async def _wait_drained(self) -> None:
-        """Wait until this node holds no shards or chunks. It has left the rings, so other nodes copy its data."""
+        """Wait until this departing node holds no shards or file chunks, because other nodes have taken them over."""
         while True:
             if not self.db.status()["holds"] and not self.fs.status()["chunks"]:
                 return
@@ -233,10 +233,10 @@ class Node(StoppableNode):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a node in a process forked by the zygote and return its exit status; see
-    :func:`gostore.node_process.run_forked`.
+    """Run a node in a child of the launcher's fork server, and return its exit status.
 
-    ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``.
+    ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``. The outcome of the start
+    is reported on ``ready_fd``; see :func:`gostore.node_process.run_forked`.
     """
     return run_forked(lambda on_ready: _serve(config, sockets, on_ready, added=True), ready_fd)
 

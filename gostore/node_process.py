@@ -1,4 +1,4 @@
-"""The entry point and signal handling of a process that runs one node, whether a store node or a protocol node."""
+"""The entry point and signal handling of a process that runs one node, with the store or a user's protocol class."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ N = TypeVar("N", bound=StoppableNode)
 
 
 def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
-    """Run ``serve(on_ready)`` in a process that the zygote has forked, and return the exit status.
+    """Run a node's coroutine ``serve(on_ready)`` in a child of the launcher's fork server, and return the exit status.
 
     One JSON line on ``ready_fd`` reports either that the node answers calls (``{"ready": {...}}``) or why it could not
     start (``{"error": [...]}``, in the format of ``GoStoreError.to_wire``).

@@ -292,7 +292,7 @@ class Caller:
         return self._limits.attempt_timeout_s / 2
 
     def greeting(self, conversation: CalleeState, now_s: float) -> int:
-        """Return the id of the hello to send now, or 0 if the last hello was sent too recently."""
+        """Return the id of the hello (session handshake) to send now, or 0 if the last one was sent too recently."""
         if now_s - conversation.hello_s < self.hello_wait_s:
             return 0
         conversation.hello_s = now_s
@@ -333,7 +333,7 @@ class Caller:
         return ended
 
     def nudge(self, call: OutCall, now_s: float) -> int:
-        """Return the action for a redirected call whose original caller has retransmitted its request."""
+        """Return the driver's next action for a forwarded request that its original caller has retransmitted."""
         return WAIT if call.done else self._action(call, now_s)
 
     def next_due_s(self) -> float | None:

@@ -149,7 +149,7 @@ class RpcClient:
         return f"{pending.frame.route.decode() or 'hello'} on {pending.peer.name or pending.peer.address}"
 
     def cast_later(self, peer: Peer, frame: Frame) -> None:
-        """Queue a cast until the hello handshake with ``peer`` completes, and start that handshake."""
+        """Queue a one-way message until the session handshake with ``peer`` completes, and start that handshake."""
         frame.parent = current_cause.get()
         if not peer.casts:
             self._loop.call_later(self.caller.hello_wait_s, self._greet_again, peer, context=self._context)
@@ -158,7 +158,7 @@ class RpcClient:
         self._hello(peer)
 
     def _greet_again(self, peer: Peer) -> None:
-        """Retransmit the hello while casts are waiting, in case the hello or its reply was lost."""
+        """Retransmit the session handshake while one-way messages wait for it, in case it or its reply was lost."""
         self._drop_expired(peer)
         if peer.casts and not self._outbox.closed:
             self._hello(peer)

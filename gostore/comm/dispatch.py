@@ -65,7 +65,11 @@ def error_answer(error: GoStoreError) -> Answer:
 
 
 class Job:
-    """An incoming request or cast that is to be run. ``session`` is None for a cast; the reply goes to ``origin``."""
+    """An incoming request or one-way message (cast) that is to be run.
+
+    ``session`` is the caller's duplicate-detection state, or None for a cast. The reply goes to ``origin``, the
+    original caller.
+    """
 
     __slots__ = ("cause", "deadline_s", "frame", "function", "origin", "runtime", "session", "session_number")
 
@@ -250,7 +254,10 @@ class Dispatcher:
             self._finish(job, answer)
 
     def run_cast(self, function: Function, frame: Frame, call: Call) -> None:
-        """Run the synchronous handler of a cast, creating a :class:`Job` only if it fails. Call it in a new context."""
+        """Run the synchronous handler of a one-way message. Call it in a new ``contextvars`` context.
+
+        A :class:`Job` is created only if the handler fails.
+        """
         current_call.set(call)
         try:
             function.run(call, *function.arguments(frame.body))

@@ -6,8 +6,8 @@ timer for all pending calls and no task per call.
 
 The path of a request::
 
-    Endpoint.call -> Requests -> Outbox -> packet -> Receiver (tag, incarnation, replay window, faults)
-        -> Answers (at most once) -> Dispatcher -> handler -> Answers -> Outbox -> packet -> Receiver -> Requests
+    Endpoint.call -> RpcClient -> Outbox -> packet -> Receiver (tag, incarnation, replay window, faults)
+        -> RpcServer (at most once) -> Dispatcher -> handler -> RpcServer -> Outbox -> packet -> Receiver -> RpcClient
 
 The reply goes to the *origin*, the original caller, even if another node redirected the request. A call to the endpoint
 itself takes the same path, but without packets.

@@ -107,7 +107,7 @@ class Outbox:
             self._env.events.publish("drop", cause=cause, peer=peer, reason=reason, bytes=size_bytes)
 
     def send(self, peer: Peer, frame: Frame, *, stream: bool = False, now: bool = False) -> int:
-        """Send a frame at the end of this event loop iteration. Return the stream's serial, or 0 for a datagram.
+        """Send a frame at the end of this event loop iteration. Return the id of the TCP stream used, or 0 if none.
 
         ``stream`` forces even a small frame onto the stream, so that it stays behind earlier frames there. ``now``
         sends the frame immediately.
@@ -273,7 +273,7 @@ class Outbox:
         self.drop(peer.name, reason, sum(map(len, frames)))
 
     def _link(self, peer: Peer) -> int:
-        """Assign the next link number to a peer that gets its first packet. The number is part of the nonce."""
+        """Assign and return a new peer's link number: the part of the encryption nonce that differs between peers."""
         self._last_link = peer.link = self._last_link + 1
         return peer.link
 

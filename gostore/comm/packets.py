@@ -124,7 +124,7 @@ class Codec:
     ) -> list[bytes | memoryview]:
         """Encrypt encoded frames into a packet, and return it as buffers to be sent in order.
 
-        No two packets may have the same ``link`` and ``counter``.
+        ``link`` (the sender's number for the peer) and ``counter`` form the nonce, so no two packets may share both.
         """
         identity = sender.encoded
         nonce = _NONCE.pack(link, counter)

@@ -85,7 +85,7 @@ class Directory:
         return peer if who.incarnation == peer.incarnation else None
 
     def heard(self, peer: Peer, packet: Packet, host: str, port: int, now_s: float) -> None:
-        """Update a peer's address, dialect and last-heard time from a packet that it sent.
+        """Update a peer's address and last-heard time from its packet, and note which cluster secret it used.
 
         ``host`` is the packet's source, and ``port`` its UDP source port, or 0 for TCP.
         """

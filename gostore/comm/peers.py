@@ -25,7 +25,7 @@ NOWHERE: Final = Address("", 0, 0)
 
 
 class WaitingCasts:
-    """A bounded FIFO queue of casts that wait for the hello handshake with a peer to complete."""
+    """A bounded FIFO queue of one-way messages (casts) that wait for the session handshake with a peer to complete."""
 
     __slots__ = ("_frames", "_size_bytes")
 
@@ -121,7 +121,7 @@ class Peer:
         return counter
 
     def next_on_stream(self) -> int:
-        """Increment and return the packet counter for streams, with ``STREAM_BIT`` set."""
+        """Increment and return the packet counter for TCP, with the bit set that distinguishes it from UDP counters."""
         self._on_streams += 1
         return self._on_streams | STREAM_BIT
 
@@ -141,7 +141,11 @@ class Peer:
         return self._windows[0].accept(counter)
 
     def accept_greeting(self, link: int, counter: int) -> bool:
-        """Record a hello that names no receiver. Return False if it is a replay or its link is too old."""
+        """Check a handshake packet from a sender that knows only this endpoint's address for replay, and record it.
+
+        The sender uses a new ``link`` number for each such handshake. Return False if the packet is a replay, or if its
+        link number is too old to be remembered.
+        """
         if not link:
             return True  # wire format 1 has no link numbers
         greeted, key = self._greeted, (link, counter & STREAM_BIT)

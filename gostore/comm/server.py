@@ -128,9 +128,9 @@ class RpcServer:
             self._on_duplicate(verdict, origin, self.callee.kept(session, frame.id))
 
     def comes_from_another_cluster(self, peer: Peer) -> bool:
-        """Return whether the peer's last hello came from a different cluster with the same name.
+        """Return whether the peer's last session handshake came from a different cluster with the same name.
 
-        See :attr:`Outbox.founding`.
+        The id :attr:`Outbox.founding` tells such clusters apart.
         """
         mine, theirs = self._outbox.founding, peer.founding
         return mine != theirs and bool(mine and theirs)
@@ -204,7 +204,7 @@ class RpcServer:
         answer.resends = 0
 
     def _send_to(self, origin: Origin, frame: Frame) -> int:
-        """Send a frame to the caller, unless it has restarted since. Return the serial of the stream used, or 0."""
+        """Send a frame to the caller, unless it has restarted since. Return the id of the TCP stream used, or 0."""
         peer = self._directory.get(origin.name)
         if peer is None or peer.incarnation != origin.incarnation:
             peer = self._directory.meet(Identity(origin.name, origin.incarnation, origin.address))

@@ -283,8 +283,8 @@ def parse_frames(buffer: bytes | memoryview, start: int, end: int) -> list[Frame
 class Packet:
     """The contents of a packet that has been authenticated and decrypted.
 
-    ``dialect`` is 0 if it was sealed with the current secret and 1 for the previous one. For ``link``, see
-    :mod:`gostore.comm.packets`.
+    ``dialect`` is 0 if it was encrypted with the cluster's current secret and 1 for the previous one. ``link`` is the
+    sender's number for this receiver, which forms the nonce together with ``counter``; see :mod:`gostore.comm.packets`.
     """
 
     __slots__ = ("counter", "dialect", "frames", "incarnation", "link", "receiver", "sender", "session")

@@ -5,7 +5,7 @@ Membership changes use *joint consensus* (Ongaro, Ousterhout: "In Search of an U
 
 * A replica moves to another node in one change. The group never passes through an even number of voters, where one more
   failure would stop it.
-* After a disaster, any set of masters can replace any other.
+* After a disaster, any set of masters (the nodes that replicate the membership) can replace any other.
 * There is only one mechanism, and its safety does not depend on the sizes of two majorities. (The single-server rule
   had a bug; see Ongaro's 2015 post to raft-dev.)
 

@@ -157,7 +157,10 @@ class Group:
         )
 
     def ready(self, now_s: float) -> Ready | None:
-        """Return the core's pending work, or None; see :meth:`Raft.ready`."""
+        """Return the Raft core's next batch of work (messages to send, entries to write or apply), or None.
+
+        See :meth:`Raft.ready`.
+        """
         self._gathering = None  # later reads cannot rely on the heartbeat round that is sent now
         return None if self.raft is None else self.raft.ready(now_s)
 
@@ -230,7 +233,7 @@ class Group:
         return self.journal.start if self.raft is None else self.raft.log.last
 
     def caught_up(self, name: str) -> bool:
-        """Return whether the learner ``name`` is close enough to become a voter. False unless this is the leader."""
+        """Return whether this node leads and the learner ``name`` lacks few enough log entries to become a voter."""
         return self.raft is not None and self.raft.caught_up(self._replicas.at(name))
 
     def up_to_date(self, name: str) -> bool:
@@ -381,9 +384,10 @@ class Group:
         await future
 
     def read_confirmation(self) -> bytes:
-        """Return the read confirmation that a follower attaches to a read that it forwards to the leader.
+        """Return the proof of its current term that a follower attaches to a read that it forwards to the leader.
 
-        It encodes the group, this replica and its current term; see :meth:`is_confirmed_by`.
+        This *read confirmation* can save the leader a heartbeat round. It encodes the group, this replica and its
+        current term; see :meth:`is_confirmed_by`.
         """
         return b"" if self.raft is None else self._confirmation_of(self._replicas.me, self.raft.term)
 
@@ -465,9 +469,9 @@ class Group:
     async def clear(self) -> None:
         """Erase the log and the state after this node was removed from the group. The change is durable on return.
 
-        The term is kept and incremented, so that an old reply cannot be mistaken for a new one. The last point of the
-        log is kept as a tombstone (``tomb``). This node grants no votes until its log has reached that point again,
-        because replicas that do not know of its removal would still count them.
+        The term is kept and incremented, so that an old reply cannot be mistaken for a new one. The index and term of
+        the last entry are kept as a tombstone (``tomb``). This node grants no votes until its log has reached the
+        tombstone again, because replicas that do not know of its removal would still count them.
         """
         raft = self._core()
         tomb = max(raft.log.last, self.journal.tomb, key=lambda point: (point.term, point.index))
@@ -497,7 +501,7 @@ class Group:
         return fragments(self.machine.snapshot(), self._groups.tunables.fragment_size_bytes_max)
 
     def _here(self) -> tuple[Point, Configuration]:
-        """Return the point of the last applied entry and the configuration in effect there."""
+        """Return the index and term of the last applied entry, and the group's configuration as of that entry."""
         assert self.raft is not None
         term = self.raft.log.term(self.applied)
         assert term is not None, f"entry {self.applied} is not in the log"
@@ -590,7 +594,7 @@ class Group:
             self._consider_compaction()
 
     def _applied_own(self, entry: LogEntry) -> bool:
-        """Handle an applied no-op or configuration entry. Return whether ``on_change`` should be called."""
+        """Handle an applied no-op or configuration entry. Return whether to run the ``on_change`` callback."""
         raft = self.raft
         assert raft is not None
         leads = raft.role == LEADER
@@ -661,7 +665,7 @@ class Group:
             self._env.tasks.start(self._compact(), name=f"raft-compact-{self.number}")
 
     def _is_due(self, times: int) -> bool:
-        """Return whether the log has outgrown the limits of :class:`Compaction` multiplied by ``times``."""
+        """Return whether a snapshot is due: the log has outgrown ``times`` times the :class:`Compaction` limits."""
         journal, compaction = self.journal, self._compaction
         size, entries = journal.size_since_snapshot, journal.entries_since_snapshot
         if size <= times * compaction.size_bytes and entries <= times * compaction.entries:

@@ -73,11 +73,12 @@ class OpenSnapshot:
 
 
 class ReplicaJournal:
-    """The on-disk log of one Raft replica. Changes are durable only after ``wal.sync()``.
+    """The on-disk log of one Raft replica, in the node's write-ahead log. Changes are durable only after a sync.
 
-    ``start`` is the point of the latest complete snapshot, and ``configuration`` the one in effect there. ``first`` and
-    ``last`` are the indices of the stored entries; ``first`` may be below ``start``. The constructor replays the log.
-    It raises ``Corrupt`` for inconsistent records and ``NotSupported`` for another format version.
+    ``start`` is the index and term of the last entry that the latest complete snapshot covers, and ``configuration``
+    the membership as of that entry. ``first`` and ``last`` are the indices of the stored entries; ``first`` may be
+    below ``start``. The constructor replays the log. It raises ``Corrupt`` for inconsistent records and
+    ``NotSupported`` for another format version.
     """
 
     def __init__(self, wal: Wal, group: int) -> None:
@@ -230,7 +231,10 @@ class ReplicaJournal:
         self._write(PIECE, piece)
 
     def end_compaction(self) -> int:
-        """Complete the local snapshot, and return the position to pass to :meth:`drop` after the next sync."""
+        """Complete the local snapshot, and return the write-ahead log position before which records are obsolete.
+
+        Pass that position to :meth:`drop` after the next sync.
+        """
         assert self._compaction is not None
         compaction, self._compaction = self._compaction, None
         self._write(END, b"")
@@ -279,9 +283,10 @@ class ReplicaJournal:
         self.size_since_snapshot = 0
 
     def clear(self, hard: HardState, tomb: Point) -> None:
-        """Erase the log and the snapshot, keeping only ``hard`` and the tombstone ``tomb``, the log's last point.
+        """Erase the log and the snapshot, keeping only the Raft hard state ``hard`` and the tombstone ``tomb``.
 
-        The replica must not vote until its log has reached ``tomb`` again (see :mod:`gostore.consensus.group`).
+        ``tomb`` is the index and term of the erased log's last entry. The replica must not vote until its log has
+        reached ``tomb`` again (see :mod:`gostore.consensus.group`).
         """
         self.hard, self.tomb = hard, tomb
         self.begin_installation(ORIGIN, NOBODY)
@@ -290,7 +295,10 @@ class ReplicaJournal:
     # dropping
 
     def take_drop(self) -> int:
-        """Return and reset the position to pass to :meth:`drop` after the next sync; 0 if there is nothing to drop."""
+        """Return and reset the write-ahead log position before which an installed snapshot made the records obsolete.
+
+        Pass it to :meth:`drop` after the next sync. 0 means that there is nothing to drop.
+        """
         position, self._drop_to = self._drop_to, 0
         return position
 

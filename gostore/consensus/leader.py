@@ -130,9 +130,9 @@ class Leadership:
     # requests
 
     def propose(self, payloads: Sequence[bytes], now_s: float) -> Point:
-        """Append commands to the log and return the point of the first one.
+        """Append commands to the log and return the index and term of the first one.
 
-        Raises ``TooLarge`` or ``Unavailable``; both are definite.
+        Raises ``TooLarge`` or ``Unavailable``; in both cases nothing was appended.
         """
         self._check_not_leaving()
         size = sum(map(len, payloads))
@@ -148,7 +148,7 @@ class Leadership:
         return self._append(COMMAND, map(bytes, payloads), now_s)
 
     def change(self, voters: tuple[str, ...], learners: tuple[str, ...], now_s: float) -> Point:
-        """Start a membership change and return the point of its first entry. See :meth:`Raft.change`."""
+        """Start a membership change and return the index and term of its first log entry. See :meth:`Raft.change`."""
         self._check_not_leaving()
         configuration = self._log.configuration
         if not self.settled:
@@ -577,7 +577,7 @@ class Leadership:
                 del self.progress[name]
 
     def dismiss(self, name: str, last: Point, now_s: float) -> None:
-        """Inform a removed replica that requests votes of its removal, by sending it the log up to that entry.
+        """Notify a removed replica that still requests votes, by sending it the log up to the entry that removes it.
 
         ``last`` is the end of that replica's log. Does nothing if the entries that it needs were compacted.
         """

@@ -23,9 +23,9 @@ from gostore.consensus.tunables import RaftTunables
 class RaftLog:
     """The log of one Raft replica, with a cache of recent entries in front of the driver's storage.
 
-    ``start`` is the point just before the first entry, and ``last`` the point of the last entry. ``configuration`` is
-    the latest configuration, which is in effect whether committed or not. ``configuration_index`` is the index of its
-    entry.
+    ``start`` is the (index, term) just before the first entry, and ``last`` that of the last entry. ``configuration``
+    is the latest configuration, which is in effect whether committed or not. ``configuration_index`` is the index of
+    its entry.
     """
 
     def __init__(self, restored: RestoredState, storage: Storage, tunables: RaftTunables) -> None:
@@ -102,7 +102,10 @@ class RaftLog:
         return point == self.last or self.term(point.index) == point.term
 
     def last_not_above(self, point: Point) -> Point:
-        """Return the last point whose index and term do not exceed those of ``point``, or ``start`` if none does."""
+        """Return the log's last (index, term) with neither value above that of ``point``, or else the log's start.
+
+        Leader and follower use this to skip whole terms when they search for the last entry that their logs share.
+        """
         index = min(point.index, self.last.index)
         for first, term in reversed(self._runs):
             if first <= index:
@@ -239,7 +242,10 @@ class RaftLog:
     # the interface to the driver
 
     def hand_out(self, number: int) -> tuple[int | None, list[LogEntry]]:
-        """Return what the Ready ``number`` must write: the index to truncate from (or None), and the new entries."""
+        """Return the log changes for the driver to write: the index to truncate from (or None), and the new entries.
+
+        ``number`` identifies the batch of work (:class:`Ready`) that carries them, for :meth:`persisted`.
+        """
         truncated, entries = self._truncated, self._cached[self.handed + 1 - self._cached_from :]
         self._truncated = None
         self.handed = self.last.index
@@ -247,7 +253,7 @@ class RaftLog:
         return truncated, entries
 
     def persisted(self, number: int) -> None:
-        """Record that all Readys up to ``number`` are on disk, and advance ``durable``."""
+        """Record that all batches of work (:class:`Ready`) up to ``number`` are on disk, and advance ``durable``."""
         while self._outstanding and self._outstanding[0][0] <= number:
             self.durable = max(self.durable, self._outstanding.popleft()[1])
 

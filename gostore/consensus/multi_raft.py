@@ -247,7 +247,7 @@ class Groups:
     # one turn of the event loop
 
     def mark(self, group: Group) -> None:
-        """Mark ``group`` as having work, and schedule a turn to process it."""
+        """Mark ``group`` as having work, and schedule the driver's next pass over the marked groups."""
         self._marked[group] = None
         if not self._scheduled:
             self._schedule()
@@ -355,7 +355,7 @@ class Groups:
     # syncs
 
     def _await_sync(self, work: _Work) -> None:
-        """Queue ``work`` to be reported to its core once everything written so far is synced."""
+        """Queue a group's batch of work, so that its Raft core is notified once everything written so far is synced."""
         self._unsynced.append((self.wal.appended, work, work[0].journal.take_drop(), current_cause.get()))
         if self._syncing_s is None:
             self._sync()

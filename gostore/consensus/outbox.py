@@ -86,7 +86,7 @@ class Outbox:
         return Ready(number, now, None, [], None, NOTHING, [], (), later, None, self._written > self._synced, True)
 
     def persisted(self, number: int) -> bool:
-        """Record that all Readys up to ``number`` are synced. Return False if that was already known."""
+        """Record that all :class:`Ready` batches up to ``number`` are synced. Return False if already known."""
         assert number <= self._number, f"{number} of {self._number}"
         if number <= self._synced:
             return False

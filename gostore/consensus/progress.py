@@ -133,7 +133,10 @@ class Progress:
         self._enter(PROBE, max(self.match + 1, min(next_index, index)))
 
     def probe_lost(self, number: int) -> bool:
-        """Return whether the probe was probably lost: the follower replied to the later heartbeat round ``number``."""
+        """Return whether the append that probes the follower's log was probably lost.
+
+        That is the case if the follower has replied to the heartbeat round ``number``, which was sent after the append.
+        """
         return self.state == PROBE and bool(self._inflight) and number > self._sent_round
 
     def overdue(self, now_s: float, tunables: RaftTunables) -> bool:

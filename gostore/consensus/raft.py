@@ -195,7 +195,7 @@ class Raft:
         return self._lead().change(tuple(voters), tuple(learners), now_s)
 
     def caught_up(self, name: str) -> bool:
-        """Return whether the learner ``name`` is close enough to become a voter. False unless this is the leader."""
+        """Return whether this replica leads and the learner ``name`` lacks few enough log entries to become a voter."""
         return self._leading is not None and self._leading.caught_up(name)
 
     def up_to_date(self, name: str) -> bool:
@@ -276,7 +276,10 @@ class Raft:
     # work for the driver
 
     def ready(self, now_s: float) -> Ready | None:
-        """Return the pending work, or None. :class:`Ready` describes what the driver must do with it."""
+        """Return the next batch of work (messages to send, entries to write or apply), or None if there is none.
+
+        :class:`Ready` describes what the driver must do with it.
+        """
         if self._leading is not None:
             self._leading.flush(now_s)
             if self._leading.confirmed:
@@ -298,7 +301,7 @@ class Raft:
         return self._reads.take(self.log.applied)
 
     def persisted(self, number: int, now_s: float) -> bool:
-        """Record that all work up to the Ready ``number`` is synced. Return whether there may be new work."""
+        """Record that the :class:`Ready` batches up to ``number`` are synced. Return whether there may be new work."""
         if not self._out.persisted(number):
             return False
         self.log.persisted(number)

@@ -81,7 +81,7 @@ class ReadIndexQueue:
         self.asked.clear()
 
     def answerable(self, applied: int) -> bool:
-        """Return whether :meth:`take` would return any reads."""
+        """Return whether any read has failed, or can be served now that the log is applied up to ``applied``."""
         return bool(self._failed or (self._confirmed and self._confirmed[0][1] <= applied))
 
     def take(self, applied: int) -> tuple[ReadState, ...]:

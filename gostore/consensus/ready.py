@@ -38,7 +38,7 @@ class Status:
 
 @record
 class ReadState:
-    """The result of :meth:`Raft.read` for the read ``context``.
+    """The outcome of a linearizable read that :meth:`Raft.read` started under the caller's id ``context``.
 
     If ``index`` is set, the state machine may be read now. None means that the read failed without effect and can be
     retried.

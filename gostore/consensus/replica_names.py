@@ -20,7 +20,10 @@ from gostore.consensus.configuration import Configuration
 
 
 class Replicas:
-    """Translates between node names and replica names, as one node knows them. ``me`` is its own replica."""
+    """Translates between node names and replica names, as one node knows them. ``me`` is its own replica.
+
+    A replica is a node together with one data directory, so a node whose directory is replaced gets a new replica name.
+    """
 
     def __init__(self, node: str) -> None:
         self._node = node
@@ -44,7 +47,11 @@ class Replicas:
             self.version += 1
 
     def at(self, node: str) -> str:
-        """Return the current replica of ``node``. Also accepts the name that :meth:`shown` gives an old replica."""
+        """Return the name under which ``node``, with its current data directory, is a member of Raft groups.
+
+        Also accepts the name that :meth:`shown` gives the replica of a node's earlier directory, and returns that
+        replica.
+        """
         if node.endswith(MARKED):
             return node.removesuffix(MARKED)
         return self.me if node == self._node else self._present.get(node, node)

@@ -128,7 +128,11 @@ class Pace:
         return ended_s - started_s if now_s - ended_s < BACKLOG_S else 0.0
 
     def _is_stop(self, process: str, wait_s: float, now_s: float) -> bool:
-        """Return whether a wait that ends now was an isolated stall, which must not count as a delay."""
+        """Return whether a wait that ends now was an isolated stall, such as a suspended process, rather than load.
+
+        Such a wait must not lengthen timeouts. A new stall is recorded, so that a second one soon after does count as
+        load.
+        """
         if wait_s <= DELAY_S_MAX:
             return False
         last_s = self._stops.get(process, -math.inf)
@@ -141,7 +145,10 @@ class Pace:
         return now_s - last_s > HALF_LIFE_S
 
     def at_least(self, timeout_s: float, delays: float) -> float:
-        """Return ``timeout_s``, or ``delays`` times the current delay if that is longer."""
+        """Return a timeout scaled to the load: ``timeout_s``, or ``delays`` times the measured delay if that is longer.
+
+        The measured delay is the recent maximum of timer lag and response time.
+        """
         delay_s = delays * self.delay_s  # avoids max(), because this runs for every heartbeat
         return delay_s if delay_s > timeout_s else timeout_s
 

@@ -124,7 +124,7 @@ class TooLarge(GoStoreError):
 
 
 class NotFound(GoStoreError):
-    """The requested object, container, file, chunk or version does not exist."""
+    """The requested object, container (a named collection of objects), file, chunk or version does not exist."""
 
     code = "not_found"
 
@@ -187,7 +187,7 @@ class Corrupt(GoStoreError):
 
 
 class PolicyError(GoStoreError):
-    """A class that was installed in a policy slot raised an exception or returned an invalid result.
+    """A user's class that replaces a part of a node, such as data placement, raised or returned an invalid result.
 
     The message shows the line.
     """

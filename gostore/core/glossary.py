@@ -99,7 +99,7 @@ def pointer(text: str, known: str = "") -> str:
 
 
 def _hard_words(text: str) -> list[str]:
-    """Return the terms of ``HARD`` that occur in ``text`` outside quotes, in order and without duplicates."""
+    """Return the unfamiliar glossary terms (``HARD``) that ``text`` uses outside quotes, once each, in order."""
     terms = (find(match[0]) for match in _pattern().finditer(re.sub(_QUOTED, "", text)))
     return list(dict.fromkeys(word for word in terms if word is not None))
 

@@ -37,7 +37,10 @@ A larger value means fewer round trips; a smaller one means smaller replies that
 
 
 def path_from_wire(wire: Any) -> Path:
-    """Decode a path. Raises ``BadRequest`` unless ``wire`` is a sequence of strings and integers."""
+    """Decode a path into a nested value: a sequence of map keys and array indices.
+
+    Raises ``BadRequest`` unless ``wire`` is a sequence of strings and integers.
+    """
     if wire == []:  # fast path for the usual case
         return ()
     if isinstance(wire, (list, tuple)) and all(
@@ -85,7 +88,7 @@ Read = PointRead | RangeRead
 
 
 def read_from_wire(wire: Any) -> Read:
-    """Decode the result of ``to_wire``. Raises ``BadRequest`` if ``wire`` is invalid."""
+    """Decode a serialized :class:`PointRead` or :class:`RangeRead`. Raises ``BadRequest`` if ``wire`` is invalid."""
     match wire:
         case ["p", str(container), str(key), int(version)] if version >= 0:
             return PointRead(container, key, version)
@@ -288,11 +291,14 @@ class KeyValue(Protocol):
     async def create_container(
         self, name: str, *, separator: str | None = None, replication: str | None = None
     ) -> None:
-        """Create a container. If it exists with other options, raises ``AlreadyExists``."""
+        """Create a container: a named collection of key-value objects, like a table.
+
+        Raises ``AlreadyExists`` if it exists with other options.
+        """
         ...
 
     async def containers(self) -> dict[str, dict[str, Any]]:
-        """Return the options of all containers, sorted by container name."""
+        """Return the options of all containers (named key-value collections), sorted by container name."""
         ...
 
     async def get(

@@ -17,7 +17,7 @@ from gostore.core.values import DEPTH_MAX
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The size limits for one object and for one transaction. Sizes are serialized bytes."""
+    """The limits on an object's size, a transaction's size and its number of operations. Sizes are serialized bytes."""
 
     value_size_bytes_max: int
     transaction_operations_max: int
@@ -71,7 +71,10 @@ WIDEST: Final = Limits(16 * 1024 * 1024, 100_000, TRANSACTION_SIZE_BYTES_MAX)
 
 
 def size_at_least(value: Value, stop: int) -> int:
-    """Return a lower bound of a value's serialized size. Counting ends above ``stop`` bytes or at ``DEPTH_MAX``."""
+    """Return a lower bound of a value's serialized size, in bytes.
+
+    Counting ends once the size exceeds ``stop``, and ignores parts that are nested more than ``DEPTH_MAX`` levels deep.
+    """
     if isinstance(value, (str, bytes, bytearray)):
         return 1 + len(value)
     size = 0

@@ -83,7 +83,10 @@ class LinkFault:
         return value
 
     def to_wire(self) -> list[Any]:
-        """Serialize the fault as arguments of ``admin.set_link``. Newer fields, if set, go into a final dict."""
+        """Serialize the fault as the argument list of the remote function ``admin.set_link``.
+
+        Fields that earlier releases do not know go into a final dict, and only if they are set.
+        """
         effects = asdict(self)
         released = [effects.pop(name) for name in _RELEASED]
         others = {name: value for name, value in effects.items() if value}

@@ -21,21 +21,25 @@ def is_64_bit(value: Any) -> bool:
 
 
 def is_far(value: Any) -> bool:
-    """Return whether ``value`` is a valid ``modified_far`` field: ``[seconds, nanoseconds]``."""
+    """Return whether ``value`` is ``[seconds, nanoseconds]``, the stored form of a time outside the 64-bit range."""
     if not isinstance(value, list | tuple) or len(value) != 2:
         return False
     return is_64_bit(value[0]) and is_64_bit(value[1]) and 0 <= value[1] < SECOND_NS
 
 
 def pack(modified_ns: int | None) -> dict[str, Any]:
-    """Return the header field, as a one-item dict, for a modification time in nanoseconds since 1970."""
+    """Return the field of a file's metadata, as a one-item dict, that stores a modification time.
+
+    ``modified_ns`` is in nanoseconds since 1970. A time that does not fit into 64 bits is stored as
+    ``[seconds, nanoseconds]`` under another key.
+    """
     if modified_ns is None or is_64_bit(modified_ns):
         return {NEAR: modified_ns}
     return {FAR: list(divmod(modified_ns, SECOND_NS))}
 
 
 def unpack(header: Mapping[str, Any]) -> int | None:
-    """Return a header's modification time in nanoseconds since 1970, or None if it has none."""
+    """Return the modification time in a file's metadata, in nanoseconds since 1970, or None if it has none."""
     if FAR in header:
         seconds, nanoseconds = header[FAR]
         return int(seconds * SECOND_NS + nanoseconds)

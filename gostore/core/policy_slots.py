@@ -33,7 +33,10 @@ SLOTS: dict[str, Slot] = {}
 
 
 def declare_slot(slot: Slot) -> Slot:
-    """Register and return a slot. Raises ``ValueError`` if a different slot has the same name."""
+    """Register and return a slot, an extension point where a user's class can replace a part of a node.
+
+    Raises ``ValueError`` if a different slot has the same name.
+    """
     if slot.name in SLOTS and SLOTS[slot.name] != slot:
         raise ValueError(f"slot {slot.name!r} is declared twice")
     SLOTS[slot.name] = slot
@@ -89,7 +92,7 @@ class PolicySource:
         return "" if not number else f"cell {cell}, line {number}" if cell else f"line {number}"
 
     def place_like(self, number: int, text: str) -> str:
-        """Describe the location of the line that has ``text`` and the line ``number`` within its cell.
+        """Find the notebook cell whose line ``number`` reads ``text``, and return a location such as "cell 3, line 7".
 
         If no single cell matches, return only the line number.
         """

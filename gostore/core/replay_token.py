@@ -11,7 +11,10 @@ from gostore.core.errors import BadRequest
 
 
 class TokenKind(Enum):
-    """The three kinds of replay token. Each value is the prefix of its tokens."""
+    """What a replay token reproduces: a simulated run, a model checker's counterexample or a row of a parameter sweep.
+
+    Each value is the prefix of its tokens.
+    """
 
     SIMULATION = "gs1."
     COUNTEREXAMPLE = "gx1."
@@ -50,9 +53,10 @@ def data_of(text: str, prefix: str, size_bytes_max: int) -> bytes:
 
 
 def kind_of(text: str) -> TokenKind | None:
-    """Return the kind of a token, or None if the text does not start like a token.
+    """Return the kind of a replay token, judged by its prefix, or None if the text does not start like a token.
 
-    Earlier releases gave sweep rows the prefix of counterexamples. Their first byte of data tells them apart.
+    Earlier releases used one prefix for both rows of a parameter sweep and counterexamples. The first byte of data
+    tells them apart.
     """
     text = text.strip()
     kind = next((kind for kind in TokenKind if text.startswith(kind.value)), None)

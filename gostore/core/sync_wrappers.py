@@ -28,7 +28,7 @@ _DISPATCHED: Final = "__gostore_dispatched__"
 
 
 class Runner(Protocol):
-    """Runs the coroutines of handles on the right event loop, for both async and blocking callers."""
+    """Runs the coroutines of user-facing API objects on their cluster's event loop, for async and blocking callers."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run a coroutine to completion and await its result. The caller may be on a different event loop."""
@@ -40,7 +40,10 @@ class Runner(Protocol):
 
 
 class SyncTwins:
-    """Base class for handles whose public async methods run through :attr:`_runner` and have ``_sync`` wrappers."""
+    """Base class for user-facing API objects in which each public async method has a blocking ``_sync`` wrapper.
+
+    Both forms run through :attr:`_runner`, which chooses the event loop.
+    """
 
     _runner: Runner
 

@@ -112,10 +112,11 @@ def simulate(
 
 
 def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type], list[str]]:
-    """Load the services that were given by name as classes, so that they use their node's virtual clock and RNG.
+    """Import the user's services that were given by name, so that they can be sent to the nodes as classes.
 
-    Return ``own`` extended by these classes, and the names of the services whose classes cannot be sent to a node. The
-    nodes import those services themselves.
+    A class that is sent uses its node's virtual clock and RNG. Return ``own``, the services already given as classes,
+    extended by these classes, and the names of the services whose classes cannot be sent. The nodes import those
+    services themselves.
     """
     from gostore.core.errors import PolicyError
     from gostore.services.user.decorators import as_policies

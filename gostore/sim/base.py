@@ -96,7 +96,7 @@ class SimulatedCluster(Cluster):
         super()._publish_fault(kind, arguments)
 
     def check_fault(self, word: str, name: str) -> None:
-        """Raise :class:`BadRequest` if the fault kind ``word`` does not apply to the node's process in its state."""
+        """Raise :class:`BadRequest` if the node's state rules out the fault ``word``, e.g. "resume" if not paused."""
         life = self.life_of(name)
         match word:
             case "kill" | "power_cut" if not life.alive:

@@ -1,4 +1,4 @@
-"""Runs the coroutines of cluster handles on the simulated client machine, advancing the simulation while they wait.
+"""Runs the coroutines of a cluster's API objects (handles) on the simulated client machine, advancing the simulation.
 
 A simulation advances only while the program waits for something in it. When the surrounding program (such as a notebook
 cell, which has its own event loop) awaits a handle, the coroutine becomes a task on the client's simulated loop, and

@@ -380,7 +380,7 @@ class SimCluster(SimulatedCluster, Testbed):
         return states
 
     def running(self) -> dict[str, Node]:
-        """Return the objects of the running nodes, by name, for checks that read their state directly."""
+        """Return the :class:`Node` object of each live node, by name, for checks that read node state directly."""
         return {name: machine.app for name, machine in self._machines.items() if machine.app and machine.life.alive}
 
     # virtual time

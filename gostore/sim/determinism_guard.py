@@ -65,7 +65,10 @@ def current_scheduler() -> Scheduler | None:
 
 
 def forbid(what: str) -> NoReturn:
-    """Raise :class:`DeterminismError` with the stack. The run raises it again if the caller suppresses it."""
+    """Raise :class:`DeterminismError` for the nondeterministic call that ``what`` describes, with the call stack.
+
+    The simulation raises the error again if the caller suppresses it.
+    """
     frames = [f for f in traceback.extract_stack()[:-1] if not any(part in f.filename for part in _UNINTERESTING)]
     stack = "".join(traceback.format_list(frames[-12:]))
     world = current_scheduler()

@@ -21,7 +21,10 @@ def seed_time_suffix(seed: int | str, time_s: float, node: str | None = None) ->
 
 
 def add_seed_and_time(error: GoStoreError, seed: int | str, time_s: float) -> None:
-    """Add the seed and the virtual time to the message and ``details`` of an error of a :data:`LOCATED` type, once."""
+    """Add the seed and the virtual time to an error's message and ``details``, once, so that the run can be repeated.
+
+    Only timeouts and errors that the caller can correct (:data:`LOCATED`) are changed.
+    """
     if isinstance(error, LOCATED) and "seed" not in error.details:
         first, newline, rest = error.message.partition("\n")  # later lines quote code or the end of a log
         error.message = f"{first}{seed_time_suffix(seed, time_s, error.details.get('node'))}{newline}{rest}"

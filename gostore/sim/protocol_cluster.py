@@ -141,11 +141,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self._places[name]
 
     def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
-        """Create the :class:`NodeWire` for a node whose machine has just started."""
+        """Create the :class:`NodeWire` that connects a newly started node's protocol code to the simulator."""
         return NodeWire(self, place, node)
 
     def step_within(self, context: Callable[[], AbstractContextManager[None]]) -> None:
-        """Enter ``context()`` whenever the simulation advances. No thread or process starts inside that context."""
+        """Run the simulation inside the context manager ``context()`` from now on, entering it whenever time advances.
+
+        No thread or process starts inside that context.
+        """
         self._sim_runner.around = context
 
     def _add_place(self, name: str, program: Runnable) -> ProtocolNodeRecord:
@@ -328,7 +331,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # recording
 
     def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
-        """Wrap the program of a starting node so that its inputs are logged. ``life`` is the node's incarnation."""
+        """Return the user's protocol code for a starting node, wrapped so that its inputs are logged for replay.
+
+        ``life`` is the node's incarnation.
+        """
         if len(self._places) > NOTED_NODES_MAX:
             self._stop_noting()
         notes = MemoryInputLog(life, active=self._noting)
@@ -337,7 +343,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return RecordingProtocol(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
     def forgo_notes(self) -> None:
-        """Stop logging inputs for a recording and attributes for diagrams. The run stays the same, but is faster."""
+        """Stop logging the nodes' inputs (needed for replay) and their attribute values (shown in diagrams).
+
+        The run stays the same, but is faster.
+        """
         self._shown = False
         self._stop_noting()
 
@@ -409,11 +418,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         }
 
     def drivers(self) -> dict[str, Driver]:
-        """Return the driver of each running node, by name, so that model checking can start from the current state."""
+        """Return the driver (the runtime around the user's protocol class) of each running node, by name.
+
+        Model checking uses the drivers to start from the current state.
+        """
         return {name: record.driver for name, record in self._places.items() if record.driver is not None}
 
     def programs(self) -> dict[str, Runnable]:
-        """Return the program that each node runs, by node name."""
+        """Return the user's protocol code that each node runs, by node name."""
         return {name: record.program for name, record in self._places.items()}
 
     def under_way(self) -> list[tuple[str, str, str, bytes]]:

@@ -131,7 +131,10 @@ class _Events(Events, MessageStamper):
 
 
 class Process:
-    """The main coroutine function of a protocol node, for :meth:`World.add_node`. It starts a new :class:`NodeWire`."""
+    """The main coroutine function of a node that runs the user's protocol, for :meth:`World.add_node`.
+
+    Each call connects a new incarnation of the node to the simulator (:class:`NodeWire`) and starts it.
+    """
 
     def __init__(self, cluster: weakref.ref[SimProtocolCluster], place: ProtocolNodeRecord) -> None:
         self._cluster = cluster
@@ -156,7 +159,10 @@ class SimProtocolMessage(bytes):
 
 
 class NodeWire:
-    """Connects the driver of one incarnation of a protocol node to the simulator, and acts as its UDP socket."""
+    """Connects the runtime of the user's protocol class on one node to the simulator, and acts as its UDP socket.
+
+    Each start of the node gets a new instance.
+    """
 
     def __init__(self, cluster: SimProtocolCluster, place: ProtocolNodeRecord, node: SimNode) -> None:
         self._cluster = weakref.proxy(cluster)
@@ -186,7 +192,10 @@ class NodeWire:
         )  # fmt: skip
 
     def watch(self) -> None:
-        """Call the cluster's ``after_callback`` after each callback of this node, until it returns False."""
+        """Have the cluster record this node's attributes and check invariants after each of the node's callbacks.
+
+        This continues until the cluster's ``after_callback`` returns False.
+        """
         self._driver.after_callback = self._after_callback
 
     def _after_callback(self) -> None:
@@ -204,7 +213,7 @@ class NodeWire:
         self._place.started.set()
 
     def take_request(self, number: int, operation: int, kind: str, args: tuple[Any, ...], data: bytes) -> None:
-        """Pass a client's request to the driver. ``data`` is the serialized form of ``args``, for the input log."""
+        """Pass a client's request to the user's protocol. ``data`` is ``args`` serialized, for the replay log."""
         self._noted.asked = operation, data
         self._driver.on_request(number, operation, kind, args)
 

@@ -232,7 +232,7 @@ class Scheduler:
             self.now = max(self.now, until)
 
     def _step(self, until: float) -> bool:
-        """Run events until ``count_stop`` is reached and return True, or return False if none is due by ``until``."""
+        """Run scheduled events in order. Return True at the callback limit, or False once none is due by ``until``."""
         heap = self.heap
         while heap:
             if self.count >= self.count_stop:

@@ -120,7 +120,10 @@ def _suspended(things: Iterable[Any]) -> list[Any]:
 
 
 def _leads_out(thing: Any) -> bool:
-    """Return whether ``thing`` leads out of the simulation: it is a real event loop, or a class with a metaclass."""
+    """Return whether the search for a simulation's coroutines must not enter ``thing``, because it lies outside.
+
+    That applies to a real event loop and to a class with a metaclass.
+    """
     return issubclass(type(thing), (asyncio.AbstractEventLoop, type)) and not hasattr(thing, "scheduler")
 
 

@@ -342,7 +342,10 @@ class BlobStore:
             raise self._full(f", except for {max(spare, 0)} bytes reserved for the log")
 
     async def _make_fan(self, key: str) -> None:
-        """Durably create the fan-out directory of ``key``. Once ``FANS_FEW`` exist, create all remaining ones too."""
+        """Durably create the subdirectory that holds the blobs with the same first two hex digits as ``key``.
+
+        Once ``FANS_FEW`` such directories exist, all remaining ones are created too.
+        """
         fan = key[:_FAN_OUT]
         if fan in self._fans:
             return

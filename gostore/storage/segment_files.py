@@ -55,7 +55,8 @@ class SegmentFiles:
     async def create(self, number: int, mark: int, outlines: list[RawRecord]) -> SegmentHeader:
         """Create the next segment file and return its header.
 
-        The file is renamed to its final name only after its header and outline records are durable. Raises ``OSError``.
+        The file is renamed to its final name only after its header and its outline records (a summary of each group's
+        earlier entries) are durable. Raises ``OSError``.
         """
         temporary = f"{self._directory}/{_TEMPORARY}"
         start = segments.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)

@@ -102,7 +102,11 @@ Read = Callable[[int, int], bytes]
 
 @dataclass(frozen=True, slots=True)
 class SegmentHeader:
-    """The header of a segment file: its number, its random record marker, and the offset where its outlines end."""
+    """The header of one file (segment) of the write-ahead log.
+
+    ``number`` is its place in the log, and ``mark`` a random number that begins each of its records. ``start`` is the
+    offset after the initial records that summarize the earlier segments.
+    """
 
     number: int
     mark: int

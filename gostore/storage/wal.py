@@ -91,7 +91,7 @@ class _Segment:
 
     @property
     def filled(self) -> int:
-        """The segment's size in bytes, excluding its header and outline records."""
+        """The segment's size in bytes, excluding its header and the initial records that summarize earlier segments."""
         return self.size - self.head.start
 
 

@@ -36,7 +36,10 @@ def encode_location(segment: int, offset: int) -> int:
 
 
 def decode_location(location: int) -> tuple[int, int]:
-    """Decode a location into ``(segment, offset)``. The location must be neither buffered nor missing."""
+    """Unpack an entry's location on disk, one integer, into ``(segment number, offset)``.
+
+    The location must not be a placeholder for an entry that is still in the write buffer or was not found.
+    """
     return location >> _OFFSET_BITS, location & _OFFSET
 
 
@@ -125,21 +128,21 @@ class GroupIndex:
         return dropped
 
     def missing(self) -> int | None:
-        """Return the lowest index whose record recovery has not read, or ``None`` if no entry is missing."""
+        """Return the lowest index of an entry that should exist but that recovery has not found on disk, or None."""
         for slot in range(self._dropped, len(self._locations)):
             if self._locations[slot] == MISSING:
                 return slot - self._dropped + self.first
         return None
 
     def outline(self) -> bytes:
-        """Serialize the group's outline: its next index and its runs of terms, without any locations."""
+        """Serialize the group's outline: its next index and run-length encoded terms, without entry locations."""
         pairs = [(self.next, 0)]
         pairs += zip(self._starts, self._terms, strict=True)
         return b"".join(_PAIR.pack(*pair) for pair in pairs)
 
     @classmethod
     def from_outline(cls, first: int, outline: bytes | memoryview) -> GroupIndex:
-        """Build an index from a serialized outline, with the location of every entry set to :data:`MISSING`.
+        """Build a group's index from a serialized summary of its entries, with every location set to :data:`MISSING`.
 
         Raises ``ValueError`` if ``outline`` is not valid output of :meth:`outline`.
         """
@@ -253,14 +256,17 @@ class LogIndex:
             raise ValueError(f"there is no record type {type_}")
 
     def outlines(self) -> list[RawRecord]:
-        """Return one ``OUTLINE`` record per group. They let recovery read a new segment without the earlier ones."""
+        """Return one ``OUTLINE`` record per group, which summarizes the indices and terms of the group's entries.
+
+        These records let recovery read a new segment without the earlier ones.
+        """
         return [
             RawRecord(segments.OUTLINE, group, 0, entries.first, 0, entries.outline())
             for group, entries in sorted(self.groups.items())
         ]
 
     def missing(self) -> tuple[int, int] | None:
-        """Return ``(group, index)`` of an entry that an outline lists but whose record was not found, or None."""
+        """Return ``(group, index)`` of an entry that should exist but that recovery has not found, or None."""
         for group, entries in self.groups.items():
             if (index := entries.missing()) is not None:
                 return group, index
