@@ -26,7 +26,11 @@ LARGE: Final = 5
 
 
 class SoakPlan(NamedTuple):
-    """Settings of a file system soak: virtual ``seconds`` per run, and a fault profile (empty: :data:`PROFILES`)."""
+    """The settings of a soak test of the file system.
+
+    ``seconds`` is the virtual duration of each run. ``faults`` names the fault profile; if it is empty, the seeds
+    alternate between the profiles in :data:`PROFILES`.
+    """
 
     seconds: float
     faults: str = ""
@@ -44,7 +48,10 @@ class SoakPlan(NamedTuple):
 
 
 def run_one(seed: int, plan: SoakPlan) -> Row:
-    """Run one seed and return its line of the tally; ``wrong`` lists the violations and ``done`` counts operations."""
+    """Simulate the file workload with one seed, and return its row for the soak test's result file.
+
+    In that row, ``wrong`` lists the violations and ``done`` counts the acknowledged operations by kind.
+    """
     start_s = time.perf_counter()
     seconds, profile, nodes = plan.seconds, plan.profile(seed), 3 if seed % LARGE else 5
     run = run_files(seed, nodes=nodes, seconds=seconds, profile=profile)
@@ -55,7 +62,11 @@ def run_one(seed: int, plan: SoakPlan) -> Row:
 
 
 def soak_files(first: int, seeds: int, seconds: float, tally: Path, jobs: int = 1, faults: str = "") -> list[Row]:
-    """Run ``seeds`` seeds from ``first`` on, skipping those in the tally, and return the rows of all of them."""
+    """Simulate the file workload with ``seeds`` seeds from ``first`` on, and return one result row per seed.
+
+    New rows are appended to the result file ``tally``. Seeds that it already has for this code and these settings are
+    not run again.
+    """
     return soak(range(first, first + seeds), SoakPlan(seconds, faults), jobs=jobs, file=tally, progress=_print_failure)
 
 

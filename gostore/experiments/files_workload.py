@@ -12,7 +12,7 @@ cluster must satisfy these properties:
 * each document is at exactly one of its possible paths, with one of its possible contents;
 * a log has each acknowledged line once, each line with an unknown outcome at most once, and no other line;
 * scrubbing has found the damaged chunks, and every copy is intact;
-* nothing is left over: no orphaned chunk, no intent, no dangling entry.
+* nothing is left over: no orphaned chunk, no dangling entry, no intent (the record that protects an upload's chunks).
 
 :mod:`gostore.experiments.files_soak` runs this workload for many seeds.
 """
@@ -170,7 +170,10 @@ class FilesWorkload:
         document.frozen = document.frozen or document.contents == [None]
 
     async def _together(self, own: list[Document], document: Document) -> None:
-        """Write a document, the client's other documents in its directory, and some new files in one batched call."""
+        """Write several files in one batched call, and update their expected contents.
+
+        The files are ``document``, the client's other tracked files in the same directory, and up to three new ones.
+        """
         folder = document.paths[0].rpartition("/")[0]
         existing = [target for target in own if not target.frozen and target.paths[0].rpartition("/")[0] == folder]
         new = [Document([f"{folder}/d{self._unique()}"], [None]) for _ in range(self._rng.randrange(1, 4))]

@@ -40,7 +40,10 @@ PAUSE_S: Final = (0.05, 0.2)
 
 @dataclass(frozen=True, slots=True)
 class Lesson:
-    """The result of one teaching run: the client history, the linearizability verdict, and the cluster's events."""
+    """The result of a small simulated run that tests whether a replication policy keeps registers linearizable.
+
+    It holds the client history, the linearizability verdict, and the cluster's events.
+    """
 
     seed: int
     history: History
@@ -74,10 +77,10 @@ class Lesson:
         return [e for e in self.journal.of_kind("recv") if e.node == CLIENT and e.time_s <= at_s][-1]
 
     def diagram(self, operation: Operation | None = None, **options: Any) -> SpaceTime:
-        """Draw the events that led to the result of ``operation`` or, by default, to ``focus``.
+        """Return a space-time diagram of the events that led to the result of ``operation``.
 
-        If there is neither, the diagram shows the end of the run. ``options`` are passed to
-        :func:`gostore.viz.space_time`.
+        The default is the reply that violated linearizability. If there is none, the diagram shows the end of the run.
+        ``options`` are passed to :func:`gostore.viz.space_time`.
         """
         return space_time(self.journal, self.focus if operation is None else self.told(operation), **options)
 
@@ -133,10 +136,11 @@ def teach(seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float
 def find(
     schedule: Sequence[Step], *, first: int = 1, seeds: int = SEEDS, say: Callable[[str], None] | None = None, **db: Any
 ) -> Lesson | None:
-    """Try seeds from ``first`` on, and return the first run with a violation that :meth:`Lesson.mistake` can draw.
+    """Simulate a register workload under the faults in ``schedule`` with successive seeds, until a read is stale.
 
-    Returns None if there is no such run. ``db`` holds database settings, such as ``replication="quorum"``. Progress and
-    the result are reported to ``say``, which by default prints them on one line.
+    Returns the first run with a stale read that :meth:`Lesson.mistake` can draw, or None if none of the ``seeds`` seeds
+    from ``first`` on has one. ``db`` holds database settings, such as ``replication="quorum"``. Progress and the result
+    are reported to ``say``, which by default prints them on one line.
     """
     say = say or (lambda text: print(f"\r{text:<72}", end="", flush=True))
     for seed in range(first, first + seeds):
@@ -150,7 +154,10 @@ def find(
 
 
 def first_broken(seeds: Iterable[int], schedule: Sequence[Step], **options: Any) -> Lesson | None:
-    """Return the run of the first seed that is not linearizable, or None. ``options`` are passed to :func:`teach`."""
+    """Simulate a register workload under ``schedule`` with each seed, and return the first non-linearizable run.
+
+    Returns None if there is none. ``options`` are passed to :func:`teach`.
+    """
     return next((lesson for seed in seeds if (lesson := teach(seed, schedule, **options)).broken), None)
 
 

@@ -138,8 +138,8 @@ def _last_reply_s(verdict: Linearizability) -> float | None:
 def find_false_offline_declarations(events: Iterable[Event], schedule: Sequence[Step]) -> list[str]:
     """Return a violation for each member that was declared offline although it was running and reachable.
 
-    The check is skipped if the schedule has a fault that could justify this (:data:`CUTTING`). ``events`` must be in
-    time order.
+    The check is skipped if the schedule has a fault that could justify this: a partition, a pause, or lost or delayed
+    messages. ``events`` must be in time order.
     """
     if any(step.word in CUTTING for step in schedule):
         return []

@@ -28,9 +28,10 @@ def run_seeds(
     *,
     hashed: bool = True,
 ) -> dict[str, Any]:
-    """Run the seeds, print their results, and explain the first failure. Return the command's summary statistics.
+    """Simulate the seeds, print their results, and explain the first failure. Return the summary of ``gostore sim``.
 
-    ``hashed`` says whether the summary includes the trace hashes. A ``tally`` file always records them.
+    ``hashed`` says whether the summary includes the hashes of the runs' traces. The result file ``tally``, which lets
+    an interrupted command resume, always records them.
     """
     rows = soak(seeds, plan, jobs=jobs, file=tally, hashed=hashed, progress=lambda row: _print_result(row, say))
     failed = next((row for row in rows if row["violations"]), None)

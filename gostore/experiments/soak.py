@@ -34,19 +34,23 @@ class SoakWorkload(Protocol):
     """A simulated workload that :func:`soak` can run for many seeds. It must be picklable."""
 
     def run(self, seed: int, *, hashed: bool) -> Row:
-        """Run one seed and return its line of the tally. If ``hashed`` is false, no trace hash is needed."""
+        """Simulate one seed and return its row for the result file. If ``hashed`` is false, no trace hash is needed."""
         ...
 
     def reusable_rows(self, file: Path) -> list[Row]:
-        """Return the lines of a tally that have this workload's settings and need not be run again by this code."""
+        """Return the rows of a result file that the current code produced with this workload's settings.
+
+        Their seeds need not run again.
+        """
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class SoakPlan:
-    """The settings that all runs of a ``gostore sim`` soak share.
+    """The settings that all runs of a ``gostore sim`` soak test share.
 
-    ``replication`` is ``raft`` or one of the teaching replication modes. ``shards`` is the number of database shards.
+    ``replication`` is ``raft``, or a teaching mode with weaker guarantees (``primary_backup`` or ``quorum``).
+    ``shards`` is the number of database shards.
     """
 
     nodes: int = 5
@@ -57,7 +61,7 @@ class SoakPlan:
 
     @classmethod
     def of(cls, row: dict[str, Any]) -> SoakPlan:
-        """Return the settings with which a line of a tally was run."""
+        """Return the settings of the run that a row of a soak test's result file describes."""
         return cls(row["nodes"], row["seconds"], row["faults"], shards=row.get("shards", SHARDS))
 
     @property
@@ -81,9 +85,10 @@ class SoakPlan:
 
 
 def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]:
-    """Run one seed and return its line of the tally. A failed run always has a trace hash, which its token needs.
+    """Simulate one seed and return its row for the soak test's result file.
 
-    If ``hashed`` is false, the line is not meant for a tally and has no ``code``, which takes a second to compute.
+    A failed run always has a trace hash, which its replay token needs. If ``hashed`` is false, the row is not meant to
+    be stored, and its ``code`` field is empty: that hash of GoStore's code takes a second to compute.
     """
 
     def run_it(hashed: bool) -> Run:
@@ -104,7 +109,7 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
 
 
 def read_tally(file: Path) -> list[Row]:
-    """Return the lines in a tally file of ``gostore sim``. Raises :class:`BadRequest` for any other file."""
+    """Return the rows, one per run, of a ``gostore sim`` result file. Raises :class:`BadRequest` for any other file."""
     return read_rows(file, FIELDS, "expected a run as `gostore sim --tally` writes it")
 
 
@@ -117,11 +122,14 @@ def soak(
     hashed: bool = True,
     progress: Callable[[dict[str, Any]], None] = lambda row: None,
 ) -> list[dict[str, Any]]:
-    """Run the seeds that the tally ``file`` lacks for this code and plan, and return the lines of all seeds.
+    """Simulate the workload ``plan`` with each seed, and return one result row per seed.
 
-    ``jobs`` is the number of processes; 0 means one per CPU. Runs are faster without ``hashed``, but a tally always has
-    trace hashes. ``progress`` is called with each new line. Raises :class:`BadRequest` for a negative ``jobs``, for a
-    file that is not a tally, and for a tally of a teaching replication mode.
+    New rows are appended to the result file ``file``. Seeds that it already has for this code and plan are not run
+    again. ``jobs`` is the number of processes; 0 means one per CPU. Runs are faster without ``hashed``, but stored rows
+    always have trace hashes. ``progress`` is called with each new row.
+
+    Raises :class:`BadRequest` for a negative ``jobs``, for a file with other content, and if a file is given for a
+    replication mode other than Raft.
     """
     if jobs < 0:
         raise BadRequest(f"jobs = {jobs}: allowed are 0 (one for each processor) and more")
@@ -167,7 +175,10 @@ class Tally:
 
 
 def tallies(rows: Iterable[dict[str, Any]]) -> list[Tally]:
-    """Return one tally per commit and plan, in order of appearance. A seed that was run again counts once."""
+    """Summarize a soak test's result rows as one :class:`Tally` per commit and settings, in order of appearance.
+
+    A seed that was run again counts once.
+    """
     latest = {(row["commit"], SoakPlan.of(row), row["seed"]): row for row in rows}
     by_run: dict[tuple[str, SoakPlan], Tally] = {}
     for (revision, plan, _), row in latest.items():

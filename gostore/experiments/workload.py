@@ -77,7 +77,7 @@ class Counter:
 
 @dataclass(slots=True)
 class Attempt:
-    """The record of one transaction on the cells.
+    """The record of one attempted transaction on the *cells*, the versioned objects that test serializability.
 
     ``reads`` maps each key to the (version, writing attempt) that was read, and ``writes`` to the version that was
     written. ``ranges`` lists the prefixes that were scanned. ``invoked`` and ``returned`` are positions in the
@@ -95,11 +95,11 @@ class Attempt:
 
 
 class Workload:
-    """Concurrent clients that run the mixed workload, together with the results that they observed.
+    """Concurrent clients that run a mixed database and file workload, together with the results that they observed.
 
-    ``registers`` and ``files`` are histories of the ``register`` model. ``cells`` and ``counters`` record the
-    operations on those objects. ``sums`` counts the reads of all accounts, and ``wrong_sums`` describes those that were
-    inconsistent.
+    ``registers`` and ``files`` are histories to check for linearizability. ``cells`` lists the transactions to check
+    for serializability, and ``counters`` records the additions to each counter. ``sums`` counts the reads of all bank
+    accounts, and ``wrong_sums`` describes those that were inconsistent.
     """
 
     def __init__(self, testbed: Testbed, rng: Rng, now: Callable[[], float]) -> None:
@@ -118,7 +118,10 @@ class Workload:
         self.directories_deleted = 0
 
     async def prepare(self) -> None:
-        """Create the containers and the initial account balances. Call this before injecting any fault."""
+        """Create the workload's containers (named key-value collections) and the initial account balances.
+
+        Call this before injecting any fault.
+        """
         db = self._testbed.db
         for container in ("registers", "accounts", "counters", "pulse"):
             await db.create_container(container)
@@ -251,7 +254,7 @@ class Workload:
         return self._position
 
     def transactions(self) -> list[Transaction]:
-        """Return the transactions on the cells in the form that :func:`~gostore.check.check_serializable` takes.
+        """Return the workload's recorded transactions in the form that :func:`~gostore.check.check_serializable` takes.
 
         Each value identifies its writer, so it is known whether anyone read the effect of an attempt. An attempt with
         an unknown outcome counts only if its effect was read. A failed attempt whose effect was read anyway is included

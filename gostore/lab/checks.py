@@ -66,7 +66,7 @@ def _time_s(fact: Any) -> float:
 
 
 def asked(cluster: Any, node: str | None, kind: str, *args: Any) -> Operation:
-    """Return the latest request of this kind to ``node``, or to any node if ``node`` is None.
+    """Return the latest client request of this ``kind`` in the cluster's history, sent to ``node`` (any node if None).
 
     If ``args`` are given, the request must have these arguments. Right after awaiting a request, you can use
     ``cluster.history.latest`` instead. Raises ``LookupError`` if no request matches.
@@ -127,10 +127,13 @@ class Check:
 def check(
     *, points: int, hint: str, once: bool = False, given: bool = False, directed: CheckFunction | None = None
 ) -> Callable[[CheckFunction], CheckFunction]:
-    """Decorate a function of ``checks.py`` as a check worth ``points``. ``hint`` is shown when it fails.
+    """Decorate a function of a lab's ``checks.py`` as a graded check worth ``points``. ``hint`` is shown when it fails.
 
-    See :class:`Check` for ``once``, ``given`` and ``directed``. Raises ``TypeError`` for a coroutine function, a
-    generator function, or a function that does not take two arguments.
+    ``once`` marks a scripted test, which runs once instead of with every seed. ``given`` marks a check that the starter
+    code passes too, so it earns no points on its own. ``directed`` is a scripted test or a model-checking run that
+    precedes the check's random runs.
+
+    Raises ``TypeError`` for a coroutine function, a generator function, or a function that does not take two arguments.
     """
 
     def mark(function: CheckFunction) -> CheckFunction:

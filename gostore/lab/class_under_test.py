@@ -64,7 +64,7 @@ class Subject:
     """
 
     def __init__(self, source: PolicySource, *, protocol: bool = False, trusted: bool = False) -> None:
-        """Create the subject. ``trusted`` runs the class in this process, which takes half the time."""
+        """Wrap a submitted class. ``trusted`` runs it in this process without a sandbox, in half the time."""
         self.__name__ = source.name
         self.source = source
         self._protocol = protocol
@@ -101,7 +101,7 @@ class Subject:
         return SandboxProcess(self.source, protocol=self._protocol, hash_seed=hash_seed, clock=self._questions.now_s)
 
     def begin(self) -> None:
-        """Reset the state at the start of a check, so that nothing carries over from the previous one."""
+        """Prepare the sandbox processes for a new check: drop those that have failed, and reset the others."""
         for key, student in list(self._students.items()):
             if student.broken:
                 self._drop(key)
@@ -119,7 +119,7 @@ class Subject:
         return self.spent_s > remote.SUBMISSION_S_MAX
 
     def charge(self, seconds: float) -> None:
-        """Add the CPU time that the class has used in a parallel worker to its total."""
+        """Add CPU time that the student's class has used in a parallel worker to the submission's total."""
         self._spent_s += seconds
 
     def limit(self) -> None:
@@ -133,7 +133,10 @@ class Subject:
         student.close()
 
     def note_if_missed(self) -> bool:
-        """Return whether the check needed a recording that was not made. If so, enable recording for later runs."""
+        """Return whether the check must run again because it needed its clusters' inputs, which were not recorded.
+
+        If so, later runs record their inputs. The base class simulates no clusters and always returns False.
+        """
         return False
 
     def advice(self) -> str:
@@ -141,7 +144,10 @@ class Subject:
         return ""
 
     def trouble(self) -> Wrong | None:
-        """Return a failure for an exception raised by the class, the likely cause of any other failure, or None."""
+        """Return a check failure that reports an exception raised by the student's class, or None if it raised none.
+
+        Such an exception is the likely cause of any other failure of the check.
+        """
         return None
 
     def silence(self) -> Wrong | None:
@@ -300,8 +306,9 @@ class ProtocolSubject(Subject):
             self._ask_all(nodes, **options)
 
     def _ask_all(self, nodes: int, *, ask: Any, channels: str = "lossy", **_: Any) -> None:
-        """Send the search's requests in one simulated run, because a class that never replies passes a search
-        vacuously.
+        """Send the model checker's client requests, ``ask``, to the student's class in one simulated run.
+
+        This run is needed because a class that never replies passes model checking vacuously.
         """
         from gostore.explore.search_config import parse_client_requests
 

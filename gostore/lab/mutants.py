@@ -176,7 +176,11 @@ def _expressions(source: _Source, node: ast.AST) -> Iterator[_Edit]:
 
 
 def _names(source: _Source, function: ast.FunctionDef) -> Iterator[tuple[_Edit, int]]:
-    """Yield edits that replace a variable by each other local, with the distance between the two in sorted order."""
+    """Yield mutations that replace one read of a local variable in ``function`` by each of its other locals.
+
+    Each mutation is paired with the cyclic distance between the two names in sorted order, by which callers select a
+    subset.
+    """
     inside = [node for node in ast.walk(function) if isinstance(node, ast.Name)]
     known = {node.id for node in inside if isinstance(node.ctx, ast.Store)}
     names = sorted(known | {argument.arg for argument in function.args.args[1:]})
@@ -188,7 +192,10 @@ def _names(source: _Source, function: ast.FunctionDef) -> Iterator[tuple[_Edit, 
 
 
 def _rare(source: _Source) -> Iterator[_Edit]:
-    """Yield unlikely edits: any other variable or attribute, swapped arguments or items, and None in place of one."""
+    """Yield mutations that model unlikely bugs.
+
+    They use another variable or attribute, swap adjacent arguments or items, or replace an argument or item by None.
+    """
     attributes = [node for node in ast.walk(source.tree) if isinstance(node, ast.Attribute)]
     own = sorted({node.attr for node in attributes if isinstance(node.value, ast.Name) and node.value.id == "self"})
     for node in ast.walk(source.tree):
@@ -216,7 +223,11 @@ def _instead(source: _Source, node: ast.AST, what: str, text: str) -> _Edit:
 
 
 def _statements(source: _Source, block: Sequence[Any]) -> Iterator[_Edit]:
-    """Yield edits that delete a statement, swap it with the next, delay a save, or move a visible effect earlier."""
+    """Yield mutations of a block that delete a statement or swap it with the next.
+
+    Further mutations move a ``save`` to the end of the block, or an externally visible call such as ``send`` to its
+    start.
+    """
     block = [item for item in block if not (isinstance(item, ast.Expr) and isinstance(item.value, ast.Constant))]
     for number, statement in enumerate(block):
         start, end = source.span(statement)

@@ -84,10 +84,10 @@ def prove(
 
 
 def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
-    """Grade with many seeds in batches, and return the first grade with a failure, or else that of the last batch.
+    """Grade a solution with many seeds in batches, and return the first grade with a failure, or else the last grade.
 
-    Batches are needed because a submission's CPU budget covers only a few seeds. Each batch repeats the directed checks
-    with the same schedules but other random delays.
+    Batches are needed because a submission's CPU budget covers only a few seeds. Each batch repeats the scripted
+    scenarios with the same fault schedules but other random delays.
     """
     for first in range(seed, seed + seeds, SEEDS_AT_ONCE):
         result = grade(lab, source, seed=first, seeds=min(SEEDS_AT_ONCE, seed + seeds - first), trusted=True,
@@ -98,7 +98,10 @@ def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
 
 
 def _wrong(result: Grade) -> bool:
-    """Return whether a check failed or the class depends on set order. Other remarks concern only the machine."""
+    """Return whether a grade shows a defect in the graded class: a failed check, or dependence on set iteration order.
+
+    The grade's other remarks are ignored, because they concern only the grading machine.
+    """
     return SETS in result.remarks or any(check.message for check in result.checks)
 
 

@@ -96,7 +96,10 @@ async def _crash(cluster: Any, crashes: int, rng: Random) -> None:
 async def _watch(
     cluster: Any, peek: str, always: Callable[[Mapping[str, Any]], object], crashes: int, rng: Random
 ) -> None:
-    """Poll all nodes with ``peek`` while messages are delayed, and check the invariant ``always`` on their replies."""
+    """Repeatedly send the request ``peek`` to all nodes, and check the invariant ``always`` on their replies.
+
+    Messages are delayed meanwhile, and ``crashes`` crashes are injected halfway. Raises :class:`Wrong` on a violation.
+    """
     await cluster.faults.delay(0.0, 0.3)
     for look in range(LOOKS):
         if look == LOOKS // 2:

@@ -39,7 +39,7 @@ class CheckResult:
 
     @property
     def missing(self) -> bool:
-        """Whether points were lost, other than because the check cannot run in the browser."""
+        """Whether the submission lost points on this check. A check that cannot run in the browser does not count."""
         return self.points < self.points_max and self.message != ON_A_COMPUTER
 
     @property

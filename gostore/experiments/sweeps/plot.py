@@ -152,9 +152,10 @@ def _check(kind: str, width: str, x: str, y: str | None) -> str:
 
 
 def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tuple[tuple[Any, ...], pd.DataFrame]]:
-    """Group the runs by the settings ``names``, and return ``(setting values, runs)`` for each line.
+    """Group the runs by the settings ``names``, and return ``(setting values, runs)`` for each line of the plot.
 
-    Raises :class:`BadRequest` if the ``unnamed`` settings cause more than ``LINES_MAX`` lines.
+    ``unnamed`` lists the settings that vary although the user did not ask for a line per value. Raises
+    :class:`BadRequest` if there are such settings and more than ``LINES_MAX`` lines.
     """
     if not names:
         return [((), rows)]

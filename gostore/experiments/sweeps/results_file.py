@@ -72,12 +72,14 @@ class Records:
             write_rows(self._file, rows)
 
     def take_over(self, keys: Iterable[Key], whole: CodeFingerprint, rows: Iterable[CodeFingerprint]) -> None:
-        """Reuse stored rows for ``keys`` that were computed by the same code under a different source hash.
+        """Reuse stored sweep rows that the same code computed, but that are filed under a different code fingerprint.
 
-        ``rows`` has the source of each key. Its hash depends on whether the function ran as a script or was imported.
-        ``whole`` is the source of the sweep with all classes in its settings, which is what earlier releases hashed.
-        The oldest releases stored a shorter hash. Such rows are reused only once, so that they are computed again
-        after a later change of the source.
+        ``keys`` identifies the wanted rows, and ``rows`` has the fingerprint for each key. A fingerprint depends on the
+        version of Python, and on whether the function ran as a script or was imported. ``whole`` is the fingerprint of
+        the sweep with all classes in its settings, which earlier releases stored.
+
+        The oldest releases stored a shorter hash. Such rows are reused only once, so that they are computed again after
+        a later change of the source.
         """
         newer = {(settings, seed) for settings, seed, source in self.rows if len(source) > FORMER_DIGITS}
         reused = []

@@ -387,7 +387,10 @@ def _is_name(label: Any) -> bool:
 
 
 def _doubles(todo: Sequence[Job]) -> list[Job]:
-    """Return duplicates of a few jobs for the determinism check. The duplicate of job n has the number -1 - n."""
+    """Return duplicates of a few jobs, which run twice to check that the swept function is deterministic.
+
+    The duplicate of job n has the number -1 - n. A very small sweep gets no duplicates.
+    """
     if len(todo) < CHECKED_FROM:
         return []
     step = max(1, (len(todo) - 1) // (CHECKED - 1)) if len(todo) >= CHECKED_FROM * CHECKED else len(todo)

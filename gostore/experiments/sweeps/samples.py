@@ -177,7 +177,10 @@ def values_of(runs: Iterable[Sequence[float]], measure: Callable[[Sequence[float
 
 
 def count_proportion_trials(column: str, rows: pd.DataFrame) -> int:
-    """Return the minimum number of trials behind each run's value if the column holds proportions, otherwise 0."""
+    """Infer how many yes/no trials, at least, lie behind each run's value in a column of proportions.
+
+    Returns 0 if the column does not hold proportions.
+    """
     import pandas
 
     raw = rows[column].dropna()

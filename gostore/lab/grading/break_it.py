@@ -160,7 +160,10 @@ def _changes(right: list[str], wrong: list[str]) -> Sequence[tuple[str, int, int
 
 
 def _around_changes(right: str, wrong: str) -> Iterator[int]:
-    """Yield the indexes of the changed lines of ``right``, of their context, and of the enclosing block headers."""
+    """Yield the indexes of the lines of the correct source ``right`` that the buggy source ``wrong`` changes.
+
+    The indexes of nearby lines and of the enclosing block headers are yielded too.
+    """
     lines = right.splitlines()
     for kind, first, last, _, _ in _changes(lines, wrong.splitlines()):
         if kind == "equal":
@@ -179,7 +182,11 @@ def _depth(line: str) -> int:
 
 
 def _abridged(right: list[str], wrong: list[str], shown: set[int]) -> str:
-    """Return ``wrong`` with ``...`` in place of ``pass`` in changed lines and of unchanged lines not in ``shown``."""
+    """Return an excerpt of the buggy source ``wrong``: the lines that differ from ``right``, and those in ``shown``.
+
+    ``shown`` holds line indexes of the correct source ``right``. Other unchanged lines are replaced by ``...``, and so
+    is a changed line that is only ``pass``.
+    """
     out: list[str] = []
     for kind, first, last, begin, end in _changes(right, wrong):
         if kind != "equal":

@@ -66,11 +66,13 @@ def grade(
 ) -> Grade:
     """Run a lab's checks on a submission with ``seeds`` seeds, starting at ``seed``, and return the grade.
 
-    ``seeds`` defaults to the lab's setting. For some labs, ``source`` may be a program in another language.
+    ``seeds`` defaults to the lab's setting. For some labs, ``source`` may be a program in another language. A lab whose
+    submissions are fault schedules instead of code runs all its checks with one fixed seed, and ignores ``seed``,
+    ``seeds``, ``only`` and all other options.
 
-    * ``own`` is the first of this student's individual seeds. A few of them run after the shared seeds and cost at most
-      :data:`OWN_POINTS`, so that grades do not depend on luck.
-    * ``vary`` makes the delays in directed checks depend on the seed too.
+    * ``own`` is the first of this student's individual seeds, a few of which run after the shared seeds. A failure with
+      one of them costs one point in total (:data:`OWN_POINTS`), which limits the effect of luck on the grade.
+    * ``vary`` makes the random delays in scripted scenarios depend on the seed; otherwise these use one fixed seed.
     * ``only`` names the checks to run; the others are left out.
     * ``trusted`` runs a protocol class that belongs to the lab in this process, without a sandbox.
     * ``told`` is called with the first failure as soon as it is known, since the other checks take seconds more.
@@ -179,7 +181,11 @@ def _run_from(first: int, vary: bool, check: Check, subject: Subject, seed: int)
 
 
 def on_own_seeds(checks: list[Check], subject: Subject, first: int, shared: int) -> Iterator[CheckResult]:
-    """Run the random checks with a student's individual seeds, and yield the first failure, if there is one."""
+    """Run the randomized checks with a student's individual seeds, and yield the first failure, if there is one.
+
+    The seeds start at ``first``. Their number is a fifth of ``shared``, the number of seeds that all students get, and
+    at least one. The failed check loses only one point (:data:`OWN_POINTS`).
+    """
     for seed in range(first, first + max(1, shared // OWN_PART)):
         for check in checks:
             if not check.once and (wrong := run_check(check, subject, seed, first=False)[0]) is not None:
@@ -199,8 +205,8 @@ def run_check(
 ) -> tuple[Wrong | None, float | None]:
     """Run one check with one seed, and return its failure and its metric, each of which may be None.
 
-    ``first`` marks the first of several seeds, before which the check's directed part runs. See :func:`grade` for
-    ``vary``.
+    ``first`` marks the first of several seeds, before which the check's scripted scenario (``check.directed``) runs.
+    Scripted scenarios use one fixed seed, unless ``vary`` is true.
     """
     fixed = seed if vary else DIRECTED
     value: Any = None

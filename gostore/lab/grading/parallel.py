@@ -80,7 +80,7 @@ class ParallelChecks:
             self._run(self._skipped[0], self._subject, self._skipped[1])
 
     def run(self, check: Check, subject: ProtocolSubject, seed: int) -> tuple[Wrong | None, float | None]:
-        """Run a check with the wrapped :data:`Run` function, or return immediately if it has passed in a worker."""
+        """Return the (failure, metric) of a check with one seed. It runs here unless it has passed in a worker."""
         if self._start_s is not None and time.monotonic() >= self._start_s:
             self._start_s = None
             self._start(check, seed)
@@ -103,7 +103,10 @@ class ParallelChecks:
         return self._passed.get((seed, check.name))
 
     def _start(self, present: Check, seed: int) -> None:
-        """Start the workers on the last checks and seeds. The grader is about to run ``present`` with ``seed``."""
+        """Start worker processes on the checks and seeds that remain after the check ``present`` with ``seed``.
+
+        The workers begin at the end of that list, while the grader continues from its start.
+        """
         others = min(self._jobs - 1 if self._jobs else free_processors(), OTHERS_MAX)
         if others < 1:
             return
@@ -123,7 +126,10 @@ class ParallelChecks:
 
 
 class _WorkerSubject(ProtocolSubject):
-    """The subject in a worker process. It refuses to start real nodes, because a worker may be killed at any time."""
+    """The submission under test in a parallel grading worker.
+
+    It refuses to start real nodes, because a worker may be killed at any time.
+    """
 
     def program_of_processes(self) -> NoReturn:
         raise NotSupported("only the grader starts real nodes")

@@ -75,9 +75,9 @@ def _submitters(folder: Path) -> str:
 
 @lru_cache(maxsize=1)
 def _exported(export: Path, _changed: int) -> dict[str, str]:
-    """Map each submission folder to its submitters.
+    """Map each submission folder in a Gradescope export's metadata file to its submitters' e-mail addresses.
 
-    This is cached, as the file also holds the whole class's results.
+    The result is cached, because the file is large: it also holds the results of all students.
     """
     text = export.read_text(encoding="utf-8", errors="replace")
     entries = re.split(r"^([^\s:]+):[ \t]*$", text, flags=re.MULTILINE)

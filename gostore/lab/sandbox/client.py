@@ -294,7 +294,11 @@ class RemoteMethod:
         self._name = name
 
     def of(self, other: RemoteMethod) -> None:
-        """Call ``self(other())`` without copying the value, so that both objects share it as in one program."""
+        """Call this method with the result of the method ``other``, as in ``self(other())``, inside the sandbox
+        process.
+
+        The value is not copied, so the two objects share it as they would in one program.
+        """
         self.kept(other.kept())
 
     def kept(self, *values: RemoteValue) -> RemoteValue:
@@ -446,7 +450,7 @@ class RemoteCore:
         self._ask("meet", self.name, peers)
 
     def refuse(self, why: str) -> None:
-        """Do nothing, because a graded run is already limited to a number of callbacks."""
+        """Ignore a request to terminate the node for flooding its cluster; graded runs already limit callbacks."""
 
     # The state that the model checker reads when it starts from a running simulation
 

@@ -194,9 +194,9 @@ def _apply_landlock(libc: Any) -> bool:
 
 
 def _openings(paths: Iterable[str]) -> Iterator[tuple[str, int]]:
-    """Yield each path with its Landlock rights, excluding :data:`HIDDEN`.
+    """Yield each path with the Landlock rights to read it, excluding the directory of the bundled labs and solutions.
 
-    A directory that contains the hidden one can only be listed; its other entries get their own rules.
+    A directory that contains the excluded one can only be listed; its other entries get their own rules.
     """
     for path in map(os.path.realpath, paths):
         if path == os.path.realpath(HIDDEN):

@@ -156,7 +156,11 @@ def _pairs(answer: Any, *kinds: type) -> list[Any]:
 
 
 def generator_of(state: list[Any], other: Any) -> Any:
-    """Restore a random generator from ``state``: the model checker's fixed one, or ``other`` set to that state."""
+    """Return a node's random generator, restored from its serialized ``state``.
+
+    The result is a new :class:`FixedRandom`, the model checker's generator, if the state came from one. Otherwise it is
+    the generator ``other``, set to that state.
+    """
     if state[0] == FixedRandom.STATE:
         return FixedRandom(*state[1])
     other.setstate((state[0], tuple(state[1]), state[2]))

@@ -76,7 +76,11 @@ class Clocks:
     """The virtual wall clock and monotonic clock in the sandbox. The grader sends their readings with each request."""
 
     def __init__(self, begun_s: float, *, passes: bool) -> None:
-        """Create the clocks. With ``passes``, each reading advances time, for a class that receives no events."""
+        """Create the sandbox's virtual clocks, which read 0 at the Unix time ``begun_s``.
+
+        With ``passes``, each reading advances the time. This is for a class that is not a protocol, and so receives no
+        events that would advance it.
+        """
         self._wall_s = self._steady_s = 0.0
         read = (self._read, self._read) if passes else (lambda: self._wall_s, lambda: self._steady_s)
         self.clock = Clock(*read, begun_s)

@@ -126,7 +126,7 @@ class Table(FallbackWidget):
         self.shown = {"check": check.name, "what": what, "html": html, "number": number}
 
     def _game(self, game: Any) -> str:
-        """Keep ``game`` alive and return the placeholder HTML into which the page mounts it, as for a cell's output."""
+        """Return the placeholder HTML into which the page mounts the interactive widget ``game``, and keep it alive."""
         self._games.append(game)
         return live(game.place, "")
 

@@ -110,7 +110,10 @@ class OpenLab:
         return GradeWatcher(self, cls)
 
     def _call(self, cls: str, check: str, seed: int) -> str:
-        """Return the source of the call that shows a failed check's run, or an empty string if the lab has no runs."""
+        """Return the ``show(...)`` call, as text, that a student can run to see the diagram of a failed check.
+
+        Returns an empty string if the lab is not a protocol lab, because it then has no simulated runs.
+        """
         if self.lab.kind != "protocol":
             return ""
         return f'gs.lab("{self.lab.number}").show({cls}, "{check}", seed={seed})'
@@ -147,11 +150,13 @@ class OpenLab:
             subject.close()
 
     def play(self, cls: type | str, check: str | None = None, seed: int = 1) -> Any:
-        """Open a game in which you act as the network for your class, with an indicator for the lab's property.
+        """Open an interactive game in which you act as the network for your protocol class, choosing each next step.
 
-        With ``check``, the game starts from that check's failure, reduced to as few steps as are needed. If the failure
-        depends on more than the order of steps, such as when a timer expires, the recorded run opens instead. Raises
-        :class:`BadRequest` if the check simulates no cluster.
+        An indicator shows whether the lab's safety property holds. With ``check``, the game starts from that check's
+        failure, reduced to as few steps as are needed. If the failure depends on more than the order of steps, such as
+        when a timer expires, the recorded run opens instead.
+
+        Raises :class:`BadRequest` if the check simulates no cluster.
         """
         from gostore.lab.ui.play import begin, open_run
 
@@ -165,9 +170,11 @@ class OpenLab:
         return open_run(self.lab, source, *outcome)
 
     def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
-        """Play "Break it": the nodes 1, 2, ... each have an injected bug, which your schedule must expose.
+        """Play the "Break it" game: run your ``schedule`` of requests and faults to expose an injected bug.
 
-        Without ``schedule``, return the relevant part of the node's source. Without ``node``, return the instructions.
+        ``node`` selects one of the lab's buggy classes, counted from 1. The result says whether the schedule exposed
+        its bug. Without ``schedule``, return the relevant part of that class's source. Without ``node``, return the
+        instructions.
         """
         from gostore.lab.grading.break_it import game_of
 

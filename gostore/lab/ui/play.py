@@ -65,9 +65,10 @@ def begin(lab: Lab, source: PolicySource) -> Any:
 def open_run(
     lab: Lab, source: PolicySource, wrong: Wrong | None, cluster: Any, found: tuple[Search, str] | None
 ) -> Any:
-    """Open the failure of a check as a game or a recording, or start a new game if the check passed.
+    """Open a check's failure as an interactive game in which the student acts as the network, or as a recording.
 
-    ``found`` holds the search arguments and the counterexample's token, if model checking found the failure.
+    If the check passed (``wrong`` is None), a new game starts. ``found`` holds the model checker's arguments and the
+    counterexample's replay token, if model checking found the failure.
     """
     if wrong is None:
         return begin(lab, source)

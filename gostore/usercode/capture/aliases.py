@@ -33,7 +33,8 @@ class AliasTable:
     def note(self, value: Any, text: str, *, is_late: bool, is_late_inside: bool) -> None:
         """Record that the expression ``text`` refers to ``value``, and record expressions for the values inside it.
 
-        ``is_late`` applies to the value itself and ``is_late_inside`` to its contents; see :class:`Expression`.
+        ``is_late`` means that the expression is valid only after the classes currently being defined.
+        ``is_late_inside`` means the same for the expressions of the contents.
         """
         expression = Expression(text, is_late)
         if _can_change(value) and self._known.setdefault(id(value), expression) is not expression:

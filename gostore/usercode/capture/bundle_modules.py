@@ -60,7 +60,11 @@ def with_modules(source: str, names: Iterable[str]) -> str:
 
 
 def _given_again(module: str, values: Mapping[str, Any]) -> Iterator[str]:
-    """Yield statements that restore a module's literal collections and integers. Earlier releases can run them too."""
+    """Yield statements that reset a module's literal collections and integers to the given ``values``.
+
+    Executing a captured class's source may change these values a second time. The statements are plain Python, so
+    earlier releases of GoStore can run them too.
+    """
     for path, value in values.items():
         target = f"__import__({module!r}, fromlist=['']).{mangled(path)}"
         if type(value) in FILLED and is_plain(value):

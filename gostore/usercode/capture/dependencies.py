@@ -232,7 +232,11 @@ class Collector:
         return f"{_NESTED}{text}" if text[:1].isspace() else text
 
     def _filled(self, thing: Any, definition: Definition, scope: Mapping[str, Any]) -> Definition:
-        """Return the definition with values substituted for expressions that use the locals of a finished function."""
+        """Return the definition with each expression that reads a factory function's locals replaced by its value.
+
+        The factory function has returned, so its locals no longer exist; the values are taken from the live class or
+        function ``thing``. Raises :class:`PolicyError` if one cannot be serialized.
+        """
         gone = {
             name
             for name in _used_by(definition) - scope.keys()

@@ -87,7 +87,7 @@ class CodeFingerprint:
 
 class _BytecodeHasher:
     def __init__(self, *, whole: bool, called: Mapping[str, str] = MappingProxyType({})) -> None:
-        """Walks the dependencies of a value and feeds them into a SHA-256 hash."""
+        """Create a hasher that walks the dependencies of a value and feeds them into a SHA-256 hash."""
         self._whole = whole
         self._called = called
         """Maps module names to the names under which they are hashed."""

@@ -223,7 +223,8 @@ def _definers(statements: list[_Statement], name: str, depth_min: int) -> list[i
     """Return the indexes of the statements that define ``name`` or later mutate it. A redefinition replaces earlier
     ones.
 
-    A method call counts as a mutation only if its attribute depth is at least ``depth_min``.
+    A method call counts as a mutation only if its attribute depth is at least ``depth_min``: ``a.b()`` has depth 1, and
+    ``a.b.c()`` has depth 2.
     """
     indexes: list[int] = []
     for index, statement in enumerate(statements):

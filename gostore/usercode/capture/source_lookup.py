@@ -174,7 +174,8 @@ def definition_of(thing: Any) -> Definition | None:
 def assigned_in(definition: Definition, thing: Any) -> dict[str, Any]:
     """Return the attributes assigned to a class or function after its definition, by name.
 
-    A value that each node recomputes is included only if the program assigns an attribute of that name somewhere.
+    An attribute that the definition computes by a call is normally recomputed on each node. It is therefore included
+    only if the user's program assigns an attribute of that name somewhere, or calls ``setattr``.
     """
     changes = definition.changes
     names = {name for each in texts_that_assign(definition, thing).values() for name in each}
@@ -183,7 +184,7 @@ def assigned_in(definition: Definition, thing: Any) -> dict[str, Any]:
 
 
 def texts_that_assign(definition: Definition, thing: Any) -> dict[str, set[str]]:
-    """Return the source texts that may assign the attributes in ``definition.changes.untold``.
+    """Return the user's source texts that may reassign an attribute which ``definition`` computes by a call.
 
     Each text maps to the attribute names that it assigns, including ``"setattr"`` if it calls that function.
     """
@@ -210,9 +211,10 @@ def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
 
 
 def module_code(module: types.ModuleType) -> tuple[types.CodeType, Changes]:
-    """Return the step-counted code that reloads a user module, and the changes made to the module since its import.
+    """Return the code object that reloads a user's module, and the changes made to the module since its import.
 
-    Raises :class:`PolicyError` if the module's file has changed and the loaded source is no longer available.
+    The code is instrumented to count loop iterations and calls, so that an infinite loop can be stopped. Raises
+    :class:`PolicyError` if the module's file has changed and the loaded source is no longer available.
     """
     text_and_changes = module_text(module)
     if text_and_changes is None:

@@ -109,7 +109,10 @@ def bounded_iter(*args: Any) -> Iterator[Any]:
 
 
 def _again(iterator: Iterator[Any]) -> Iterator[Any]:
-    """Implement ``__iter__`` by returning a bounded iterator that advances ``iterator`` itself."""
+    """Return a view of ``iterator`` that raises :class:`EndlessLoop` after too many values, for use as ``__iter__``.
+
+    Iterating over the view advances ``iterator`` itself.
+    """
     return _bounded(itertools.starmap(next, itertools.repeat((iterator,))))
 
 

@@ -61,7 +61,7 @@ class ProtocolEnvironment:
         self.modules = IsolatedModules(self._give, self._print, self._counted())
 
     def _counted(self) -> Mapping[str, Any]:
-        """Return the step-counting builtins for the user's own modules."""
+        """Return the builtins that the user's instrumented modules call to count loop iterations and function calls."""
         return self.steps.names
 
     def builtins(self) -> dict[str, Any]:
@@ -86,9 +86,7 @@ class ProtocolEnvironment:
         return self.modules.find(name, globals, locals, fromlist, level)
 
     def _give(self, name: str) -> Any:
-        """Return the node's cached replacement for one of the modules in
-        :data:`~gostore.usercode.runtime.module_isolation.GIVEN`.
-        """
+        """Return the node's replacement for a module such as ``time`` or ``random``, creating it on first use."""
         if name not in self._given:
             self._given[name] = self._make(name)
         return self._given[name]
@@ -102,7 +100,11 @@ class ProtocolEnvironment:
         return Clock(lambda: 0.0 if hold() else wall_s(), lambda: 0.0 if hold() else steady_s(), begun_s)
 
     def _entropy(self) -> Any:
-        """Return the generator behind ``secrets`` and ``os.urandom``, or None for the unrecorded system entropy."""
+        """Return the generator behind a node's ``secrets`` and ``os.urandom``.
+
+        In virtual time, this is the node's seeded generator. A real node uses the operating system's entropy: the
+        result is a wrapper that records it for replay, or None if the run is not recorded.
+        """
         if self.clock.steady_s is not None:
             return self._rng
         return None if self.clock.through is None else virtual_random.Entropy(self.clock.through)

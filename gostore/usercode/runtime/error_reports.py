@@ -35,9 +35,10 @@ def collecting() -> Iterator[list[str]]:
 
 
 def note_failure(text: str) -> None:
-    """Record that user code has crashed a node, or that a node runs without it.
+    """Record that user code has crashed a node, or that a node runs without the user's class.
 
-    ``text`` names the node and the cause.
+    ``text`` names the node and the cause. It goes to the innermost :func:`collecting` block, and is dropped if there is
+    none.
     """
     if _collected:
         _collected[-1].append(text)

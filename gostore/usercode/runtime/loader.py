@@ -114,7 +114,11 @@ def _compiled(text: str, file: str) -> types.CodeType:
 
 
 def _shared(tree: ast.Module) -> ast.Module:
-    """Rewrite each top-level assignment that contains a call to pass its value through :meth:`Code._same`."""
+    """Rewrite a module so that its top-level assignments give every node the same literal values, even random ones.
+
+    Each assignment that contains a call passes its value through :meth:`Code._same`, which returns the first node's
+    value.
+    """
     for number, node in enumerate(tree.body):
         value = node.value if isinstance(node, ast.Assign | ast.AnnAssign) else None
         if value is not None and any(isinstance(part, ast.Call) for part in ast.walk(value)):
@@ -149,10 +153,11 @@ def made_again(text: str, value: str, around: dict[str, Any]) -> Any:
 
 
 def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] = vars(builtins)) -> type:
-    """Compile a class, check that it conforms to its slot, and return it. ``python`` provides its builtins.
+    """Compile a user's policy class, check that it conforms to the slot ``slot_name``, and return the class.
 
-    Loading and checking are subject to the step limit. Raises :class:`PolicyError` (definite), which names the slot and
-    the class and shows the offending line.
+    A slot is a replaceable part of the store, such as placement. ``python`` provides the class's builtins. Loading and
+    checking are subject to the limit on loop iterations and calls. Raises :class:`PolicyError`, which names the slot
+    and the class and shows the offending line; the error is definite, so nothing has taken effect.
     """
     slot = SLOTS.get(slot_name)
     if slot is None:

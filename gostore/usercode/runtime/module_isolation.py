@@ -40,8 +40,8 @@ A simulation may have stopped its run for that error.
 class IsolatedModules:
     """The private copies of the user's modules for one incarnation of one node.
 
-    ``given`` returns the node's replacement for a module in :data:`GIVEN`, by name. ``note`` replaces ``print``.
-    ``steps`` holds the step-counting builtins for the modules' code.
+    ``given`` returns the node's replacement for a module such as ``time`` or ``random``, by name. ``note`` replaces
+    ``print``. ``steps`` holds the builtins with which the modules' code counts its loop iterations and calls.
     """
 
     def __init__(self, given: Callable[[str], Any], note: Callable[..., None], steps: Mapping[str, Any]) -> None:

@@ -32,7 +32,8 @@ _OF: Final = "_twin_of"
 
 
 class ProxyClassMeta(type):
-    """The metaclass of a proxy class that replaces its only base: ``class Date(date, metaclass=Twin, of=date)``.
+    """The metaclass of a proxy class that replaces its only base:
+    ``class Date(date, metaclass=ProxyClassMeta, of=date)``.
 
     Instances of the original class, which other modules create, count as instances of the proxy. The two classes also
     compare equal.
