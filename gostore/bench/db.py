@@ -41,9 +41,9 @@ TARGETS: Final[dict[tuple[int, str], float]] = {(64, "put"): 1.5, (64, "get"): 1
 
 
 def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """Run the database benchmark and return its cases, as medians of ``rounds`` rounds.
+    """Run the database benchmark and return its result rows, as medians of ``rounds`` rounds.
 
-    Raises ``BadRequest`` for an unknown peer.
+    Raises ``BadRequest`` for an unknown store in ``peers``.
     """
     check_peers(peers, PEERS)
     rates: dict[tuple[str, int, str], list[float]] = {}

@@ -38,7 +38,7 @@ TARGETS: Final = {"write": 0.7, "read": 0.5}
 
 
 def bench_fs(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """Run the file system benchmark and return its cases, as medians of ``rounds`` rounds.
+    """Run the file system benchmark and return its result rows, as medians of ``rounds`` rounds.
 
     Raises ``BadRequest`` if ``peers`` is not empty, because the only comparison is the local baseline.
     """

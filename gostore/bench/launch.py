@@ -50,9 +50,10 @@ PEERS = {"dask": ("distributed", DASK)}
 
 
 def bench_launch(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """Run the startup benchmark and return its cases.
+    """Run the startup benchmark and return its result rows.
 
-    Raises ``BadRequest`` for an unknown peer and ``NotSupported`` for one that is not installed.
+    Raises ``BadRequest`` for an unknown system in ``peers``, the systems to compare with, and ``NotSupported`` for one
+    that is not installed.
     """
     _psutil()
     check_peers(peers, PEERS)

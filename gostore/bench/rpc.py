@@ -49,9 +49,9 @@ LOADS: Final = (Load(64, 64, 3.0), Load(64, 1, 1.3), Load(65_536, 64, 1.2))
 
 
 def bench_rpc(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """Run the RPC benchmark and return its cases, as medians of ``rounds`` rounds.
+    """Run the RPC benchmark and return its result rows, as medians of ``rounds`` rounds.
 
-    Raises ``BadRequest`` for an unknown peer.
+    Raises ``BadRequest`` for an unknown library in ``peers``.
     """
     need_module("psutil", "psutil")
     kinds = ["gostore"]
@@ -81,7 +81,10 @@ def _median(results: Sequence[Result]) -> Result:
 
 
 def _cases(load: Load, results: dict[str, Result]) -> Iterator[Case]:
-    """Yield one case per peer for a load. Only the case of the fastest library has a target."""
+    """Yield the result rows of one RPC workload, each comparing GoStore's call rate with another library's.
+
+    Only the row of the fastest library, not counting the ``raw`` baseline, has a target ratio.
+    """
     ours, detail = results["gostore"]["rate"], {"ours_detail": _rounded(results["gostore"])}
     peers = [kind for kind in results if kind != "gostore"]
     if not peers:

@@ -80,7 +80,7 @@ PORT: Final = 7_000
 
 
 def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]) -> list[Case]:
-    """Run the simulator benchmark and return its cases. The quick ones are medians of ``rounds`` rounds.
+    """Run the simulator benchmark and return its result rows. The quick ones are medians of ``rounds`` rounds.
 
     ``full`` adds the slow cases of :func:`full_cases`.
     """
@@ -136,9 +136,10 @@ def _core_seconds() -> Iterator[Callable[[], float]]:
 
 
 def run_rate() -> tuple[float, float]:
-    """Run the fixed workload and return (virtual seconds, callbacks) per CPU second.
+    """Simulate the store under load and random faults, and return (virtual seconds, callbacks) per CPU second.
 
-    Raises ``Timeout`` if a run stops early, because that would distort the result.
+    The seeds are fixed, so that results are comparable. Raises ``Timeout`` if a run stops early, because that would
+    distort the result.
     """
     virtual_s, events = 0.0, 0
     with _core_seconds() as spent:

@@ -231,6 +231,8 @@ def _show_ready(details: dict[str, Any]) -> None:
 def recover(at: Path, nodes: tuple[str, ...], lost: tuple[str, ...], unsafe: bool, accept_empty_shards: bool) -> None:
     """UNSAFE: recover a cluster that has permanently lost a majority of the masters or of a shard's replicas.
 
+    The masters are the nodes of the Raft group that replicates the membership.
+
     All surviving nodes must be stopped, and all must be included. Acknowledged writes may be lost. The cluster gets a
     new secret, which keeps the lost nodes from rejoining.
     """
@@ -254,7 +256,11 @@ def recover(at: Path, nodes: tuple[str, ...], lost: tuple[str, ...], unsafe: boo
 )
 @command
 def remove(name: str, at: str, accept_lost_files: bool) -> None:
-    """Remove a node permanently. Its data first move to the other nodes, and its name can then be reused."""
+    """Remove a node permanently, so that its name can be reused.
+
+    A running node first hands its data over to the other nodes. If the node is down, the other nodes restore its
+    replicas from the remaining copies.
+    """
     from gostore.recovery.removed_marker import mark_left
 
     async def retire(cluster: Any) -> None:

@@ -48,7 +48,7 @@ def db_get(container: str, key: str, path: str, at: str) -> None:
 @click.option("--limit", type=click.IntRange(1), help="The maximum number of keys to list.  [default: all]")
 @on_cluster
 def db_ls(container: str | None, prefix: str, limit: int | None, at: str) -> None:
-    """List the containers, or the keys of a container that begin with PREFIX."""
+    """List the containers (named key-value collections), or the keys of a container that begin with PREFIX."""
     if container is None:
         names = list(client(at, lambda c: c.db.containers()))
         for name in names:
@@ -63,7 +63,10 @@ def db_ls(container: str | None, prefix: str, limit: int | None, at: str) -> Non
 
 
 async def _keys(c: Any, container: str, prefix: str, limit: int | None) -> tuple[list[str], bool]:
-    """Print a container's keys as they arrive, up to ``limit``. Return them, and whether there are more."""
+    """Print the keys of a container (a key-value collection) as they arrive, up to ``limit``.
+
+    Returns the keys, and whether there are more.
+    """
     keys: list[str] = []
     async for key in c.db.keys(container, prefix):
         if len(keys) == limit:
@@ -124,7 +127,10 @@ containers_option = click.option(
 @containers_option
 @on_cluster
 def db_backup(file: Path, containers: tuple[str, ...], at: str) -> None:
-    """Write a consistent snapshot of all containers to FILE. Files (`gostore fs`) are not included."""
+    """Write a consistent snapshot of all containers (named key-value collections) to FILE.
+
+    Files (`gostore fs`) are not included.
+    """
     summary = client(at, lambda c: c.db.backup(file, containers=containers or None))
     report(summary, title="backup")
 
@@ -135,7 +141,9 @@ def db_backup(file: Path, containers: tuple[str, ...], at: str) -> None:
 @click.option("--replace", is_flag=True, help="Replace existing containers, deleting their content.")
 @on_cluster
 def db_restore(file: Path, containers: tuple[str, ...], replace: bool, at: str) -> None:
-    """Restore the containers from the backup FILE. If the command is interrupted, run it again.
+    """Restore the containers (named key-value collections) from the backup FILE.
+
+    If the command is interrupted, run it again.
 
     The containers become visible at the end, atomically in groups of up to 128.
     """

@@ -214,7 +214,10 @@ class _Progress:
         return self.rows or sys.exit(INTERRUPTED)
 
     def settled(self) -> list[Any]:
-        """Return the rows of the students whose files have all been graded, because a student's best file counts."""
+        """Return the grading results of the students whose files have all been graded.
+
+        A student's best file counts, so the grade is not final while another of their files is waiting.
+        """
         graded = {row.file for row in self.rows}
         waiting = {student for file, student in self._students.items() if file not in graded}
         return [row for row in self.rows if self._students[row.file] not in waiting]

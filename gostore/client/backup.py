@@ -108,7 +108,7 @@ _AGAIN: Final = (Conflict, Unavailable, Timeout, Unreachable, Forgotten)
 async def backup(
     connection: Connection, path: str | os.PathLike[str], containers: Iterable[str] | None = None
 ) -> dict[str, Any]:
-    """Write a backup of the containers to the local file ``path`` and return its statistics.
+    """Write a backup of containers (named key-value collections) to the local file ``path``, and return statistics.
 
     See :meth:`DbHandle.backup`.
     """
@@ -151,7 +151,10 @@ async def _fill_draft(
 
 
 class _Backup:
-    """One attempt to write a backup from one consistent cut. ``target`` is used only in error messages."""
+    """One attempt to write a backup from one consistent cut, a snapshot across all shards.
+
+    ``target`` is used only in error messages.
+    """
 
     def __init__(self, connection: Connection, wanted: tuple[str, ...] | None, draft: BinaryIO, target: Path) -> None:
         self._connection = connection
@@ -162,9 +165,10 @@ class _Backup:
         self._where: list[list[Any]] = []
 
     async def write(self) -> dict[str, Any]:
-        """Take a consistent cut, write it to the temporary file and return the statistics.
+        """Take a consistent snapshot across all shards, write it to the temporary file and return the statistics.
 
-        Raises one of :data:`_LOST` if the cut is lost, and ``NotFound`` if a requested container does not exist.
+        Raises one of the errors in :data:`_LOST` if a node fails or discards its part of the snapshot, and ``NotFound``
+        if a requested container does not exist.
         """
         self._cut, self._where = (await self._connection.call("db", "backup_begin")).value
         shards = {node: shard for shard, (node, _) in enumerate(self._where)}
@@ -179,9 +183,9 @@ class _Backup:
             await self._end()
 
     async def _renew(self, node: str, shard: int) -> None:
-        """Renew the cut at ``node`` until cancelled, so that the node keeps it while other nodes are being read.
+        """Keep ``node`` from discarding its part of the backup's snapshot while other nodes are being read.
 
-        ``shard`` is any shard of the cut that the node holds.
+        Sends an empty read periodically, until cancelled. ``shard`` is any shard of the snapshot that the node holds.
         """
         while True:
             await asyncio.sleep(RENEW_S)
@@ -214,7 +218,11 @@ class _Backup:
         }  # fmt: skip
 
     def _choose(self, rows: list[list[Any]]) -> dict[str, Any]:
-        """Select the containers to back up from the catalogue's rows, and return their entries by name."""
+        """Select the containers (named key-value collections) to back up, and return their catalogue entries by name.
+
+        ``rows`` is the content of the catalogue, the database's list of its containers. Raises ``NotFound`` if a
+        requested container is not available.
+        """
         catalogue = {str(key): unpack(packed) for key, packed in rows}
         available = [name for name in sorted(catalogue) if not catalogue[name]["dropping"] and name not in FILES]
         missing = [name for name in self._wanted or () if name not in available]
@@ -225,7 +233,7 @@ class _Backup:
         return {name: catalogue[name] for name in wanted if not _STAGED.fullmatch(name)}
 
     async def _rows(self, physical: str) -> Any:
-        """Yield the pages of rows of a container, shard by shard."""
+        """Yield the ``[key, packed value]`` rows of one container (a key-value collection) in pages, shard by shard."""
         for shard, (node, _) in enumerate(self._where):
             position: int | None = 0
             while position is not None:
@@ -251,7 +259,10 @@ async def restore(
     *,
     replace: bool = False,
 ) -> dict[str, Any]:
-    """Restore containers from the backup file ``path`` and return the statistics. See :meth:`DbHandle.restore`."""
+    """Restore containers (named key-value collections) from the backup file ``path`` and return the statistics.
+
+    See :meth:`DbHandle.restore`.
+    """
     name = _checked_path(path)
     with _open(name) as file:
         with _file_errors(name, "read"):
@@ -289,7 +300,7 @@ def _verify(file: BinaryIO, name: str) -> tuple[dict[str, Any], int]:
 
 
 class _Restore:
-    """One run of a restore: fills the containers under staging names, then gives them their real names."""
+    """One run of a restore: fills the containers (key-value collections) under hidden names, then renames them."""
 
     def __init__(
         self,
@@ -310,7 +321,7 @@ class _Restore:
         self._staged = {name: f"{STAGED}{identity}.{run}.{number}" for number, name in enumerate(separators)}
 
     async def run(self, pages: Iterable[tuple[int, list[list[Any]]]]) -> int:
-        """Restore the requested containers and return the number of objects written.
+        """Restore the requested containers (key-value collections) and return the number of objects written.
 
         ``pages`` yields ``(container number, [[key, packed value], ...])``.
         """
@@ -355,7 +366,7 @@ class _Restore:
         return objects
 
     async def _put_in_place(self, names: dict[str, str], doubt: bool) -> None:
-        """Give staged containers their real names, with retries.
+        """Rename the restored containers (key-value collections) from their hidden staging names, with retries.
 
         Raises the error of the last attempt, or ``Timeout`` (indefinite) if an earlier attempt may have taken effect.
         ``doubt`` says that this is already the case before the first attempt.
@@ -394,9 +405,10 @@ class _Restore:
             await self._commit(batch)
 
     async def _commit(self, batch: list[Write]) -> None:
-        """Commit a batch of writes to a staged container, retrying after any transient error.
+        """Commit a batch of writes to a container (a key-value collection) that is being restored under a hidden name.
 
-        Retrying is safe because the writes are idempotent and no other client writes to this container.
+        The commit is retried after any transient error. This is safe because the writes are idempotent and no other
+        client writes to this container.
         """
         for attempt in range(ATTEMPTS_MAX):
             try:

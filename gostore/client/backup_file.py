@@ -26,7 +26,10 @@ class Writer(RecordFileWriter):
         super().__init__(file, facts)
 
     def rows(self, container: int, rows: list[list[Any]]) -> None:
-        """Append a page of rows, ``[[key, packed value], ...]``, of the container with this index."""
+        """Append a page of rows, ``[[key, packed value], ...]``, of one container (a key-value collection).
+
+        The container is given by its index in the header's list of containers.
+        """
         self._record(["rows", container, rows])
         self.objects += len(rows)
 

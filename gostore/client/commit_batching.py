@@ -95,7 +95,11 @@ class CommitBatcher:
         return reply.value
 
     def _gather(self, packed: bytes, via: str | None, loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
-        """Add a transaction to the current batch. Return a future for its reply, its error, or :data:`ALONE`."""
+        """Add a serialized transaction to the batch for the next request, and return a future for its outcome.
+
+        The outcome is the reply, an error, or :data:`ALONE`: no other transaction joined the batch, so the caller must
+        send this one itself.
+        """
         batch = self._gathering.get(via)
         if batch is None or len(batch.items) >= BATCH_MAX or batch.size + len(packed) > BATCH_SIZE_BYTES_MAX:
             batch = self._gathering[via] = _CommitBatch()

@@ -217,7 +217,10 @@ class Connection:
             await asyncio.gather(*running, return_exceptions=True)
 
     def learn(self, status: Mapping[str, Any]) -> None:
-        """Update the members and the limits from a node's status. Members that have left are removed."""
+        """Update the known members and the cluster's size limits from a node's status report.
+
+        Members that have left are removed.
+        """
         self._refreshed_s = asyncio.get_running_loop().time()
         self.limits = Limits.from_wire(status["limits"])
         for name, member in status["members"].items():
@@ -483,7 +486,7 @@ class Connection:
         """Return all members in the order in which to try them.
 
         Responsive members come first, in round-robin order and with ``first`` in front. Unresponsive members follow,
-        and then those that the testbed has killed or paused.
+        and then those that are known to have been killed or paused.
         """
         names = list(self.members)
         self._turn += 1

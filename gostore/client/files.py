@@ -290,7 +290,10 @@ class FsHandle(SyncTwins):
     header_sync = sync_twin(header)
 
     async def stat(self, path: str, *, via: str | None = None) -> Header:
-        """Return the header plus ``place``: the ring positions of the entry and its chunks, and their nodes."""
+        """Return the metadata of a file or directory, with the added key ``place``, which says where it is stored.
+
+        ``place`` has the positions of the entry and its chunks on the consistent-hashing ring, and their nodes.
+        """
         return dict(await self._ask("stat", stored_path(path), via=via))
 
     stat_sync = sync_twin(stat)
@@ -658,7 +661,11 @@ class FsHandle(SyncTwins):
     lost_sync = sync_twin(lost)
 
     async def check(self) -> Mapping[str, int]:
-        """Return counts of files, chunks and defects (``orphans``, ``under_replicated``, ...)."""
+        """Check the consistency of the file system, and return counts of its files, chunks and defects.
+
+        The defects include ``orphans`` (stored chunks that nothing references) and ``under_replicated`` (chunks that
+        are missing on a node that should hold them).
+        """
         return dict(await self._ask("check", via=None))
 
     check_sync = sync_twin(check)

@@ -24,7 +24,10 @@ CONTAINERS_MAX: Final = 256
 
 
 class _Route(NamedTuple):
-    """A container's cache entry: the time of the last fetch, its key separator and the leader of each shard."""
+    """The cached routing data of one container (a key-value collection): the leader of each shard.
+
+    ``asked_s`` is the time of the last fetch. ``separator``, if set, ends the prefix of a key that selects its shard.
+    """
 
     asked_s: float
     separator: str | None
@@ -32,7 +35,7 @@ class _Route(NamedTuple):
 
 
 class LeaderCache:
-    """Caches the leader of each shard, per container, for one connection."""
+    """Caches the leader of each shard, per container (key-value collection), for one client connection."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
@@ -54,7 +57,10 @@ class LeaderCache:
             return None
 
     def _renew(self, container: str, route: _Route | None, now_s: float) -> _Route | None:
-        """Start fetching the container's leaders in the background, and return the entry to use until then."""
+        """Start fetching the shard leaders of a container (a key-value collection) in the background.
+
+        Returns the cache entry to use until they arrive.
+        """
         if route is None and len(self._routes) >= CONTAINERS_MAX:
             oldest = next(iter(self._routes))
             if now_s - self._routes[oldest].asked_s < 2 * FRESH_S:

@@ -11,7 +11,7 @@ from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 
 class ProcessState(StrEnum):
-    """The state of a node's process, as the testbed knows it."""
+    """The state of a node's process, as known to the testbed (the object that runs and controls the cluster)."""
 
     STARTING = "starting"
     RUNNING = "running"
@@ -41,7 +41,7 @@ class ProcessControl(Protocol):
 
 
 class NodeOwner(Protocol):
-    """The interface through which a :class:`NodeHandle` calls the testbed that owns its node."""
+    """The interface through which a :class:`NodeHandle` calls the testbed, the object that runs its cluster."""
 
     @property
     def faults(self) -> ProcessControl: ...
@@ -64,7 +64,7 @@ class NodeHandle(SyncTwins):
 
     @property
     def life(self) -> ProcessState:
-        """The state of the node's process, as the testbed knows it."""
+        """The state of the node's process, as known to the testbed (the object that runs and controls the cluster)."""
         return self._owner.life_of(self.name)
 
     @property
@@ -114,11 +114,11 @@ class NodeHandle(SyncTwins):
     restart_sync = sync_twin(restart)
 
     async def remove(self) -> None:
-        """Remove the node permanently: its data move to the other nodes, the process exits, and its name can be reused.
+        """Remove the node from the cluster permanently, so that its name can be reused.
 
-        This also works for a node that is down; the other nodes then replace the replicas that it held. Raises
-        :class:`BadRequest` for the last node, and :class:`Timeout` if moving the data takes too long. In that case the
-        move continues, and the call can be repeated.
+        A running node hands its data over to the other nodes and exits. If the node is down, the other nodes replace
+        the replicas that it held. Raises :class:`BadRequest` for the last node, and :class:`Timeout` if moving the data
+        takes too long. In that case the move continues, and the call can be repeated.
         """
         await self._owner.remove_node(self.name)
 
@@ -176,11 +176,14 @@ class Nodes(Mapping[str, NodeHandle]):
         return len(self._nodes)
 
     def add(self, node: NodeHandle) -> None:
-        """Register a node's handle. Only the testbed calls this."""
+        """Register a node's handle. Only the testbed, the object that runs the cluster, calls this."""
         self._nodes[node.name] = node
 
     def remove(self, name: str) -> None:
-        """Unregister a node's handle, without affecting the node. Only the testbed calls this."""
+        """Unregister a node's handle, without affecting the node.
+
+        Only the testbed, the object that runs the cluster, calls this.
+        """
         del self._nodes[name]
 
     def __repr__(self) -> str:

@@ -130,7 +130,7 @@ class DbHandle(SyncTwins):
     async def create_container(
         self, name: str, *, separator: str | None = None, replication: str | None = None
     ) -> None:
-        """Create a container.
+        """Create a container: a named key-value collection, like a table.
 
         If it exists with the same options, nothing happens; with other options, :class:`AlreadyExists` is raised.
 
@@ -142,13 +142,13 @@ class DbHandle(SyncTwins):
     create_container_sync = sync_twin(create_container)
 
     async def drop_container(self, name: str) -> None:
-        """Delete a container with all its objects."""
+        """Delete a container (a named key-value collection, like a table) with all its objects."""
         await self._store(None).drop_container(name)
 
     drop_container_sync = sync_twin(drop_container)
 
     async def containers(self) -> dict[str, dict[str, Any]]:
-        """Return the options of all containers, by name."""
+        """Return the options of all containers (named key-value collections, like tables), by name."""
         return await self._store(None).containers()
 
     containers_sync = sync_twin(containers)
@@ -258,9 +258,10 @@ class DbHandle(SyncTwins):
     transact_sync = sync_twin(transact)
 
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:
-        """Run a block of operations as one transaction, with a single round trip. Returns the values of its results.
+        """Run a block, a list of operations with variables, as one transaction at a node, with a single round trip.
 
-        The node retries the block after a conflict. After a :class:`Timeout`, the block may have been committed.
+        Returns the values of the block's results. The node retries the block after a conflict. After a
+        :class:`Timeout`, the block may have been committed.
         """
         reply = await self._connection().call("db", "run", block.to_wire(), via=via)
         return list(reply.value)
@@ -299,7 +300,7 @@ class DbHandle(SyncTwins):
     # backup
 
     async def backup(self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None) -> dict[str, Any]:
-        """Write a consistent snapshot of containers to a local file.
+        """Write a consistent snapshot of containers (named key-value collections) to a local file.
 
         By default, all containers are included except those of the file system.
 
@@ -314,7 +315,7 @@ class DbHandle(SyncTwins):
     async def restore(
         self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None, replace: bool = False
     ) -> dict[str, Any]:
-        """Restore all or some containers of a backup.
+        """Restore all or some containers (named key-value collections) of a backup file.
 
         They become visible at the end, atomically in groups of up to 128.
 

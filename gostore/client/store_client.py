@@ -62,9 +62,10 @@ class AdminHandle(SyncTwins):
     statistics_sync = sync_twin(statistics)
 
     async def remove(self, node: str) -> None:
-        """Remove a node permanently: its data move to the other nodes, it exits, and its name can be reused.
+        """Remove a node from the cluster permanently, so that its name can be reused.
 
-        Raises the errors of :func:`gostore.client.decommission.retire`.
+        A running node hands its data over to the other nodes and exits. If the node is down, the other nodes replace
+        the replicas that it held. Raises the errors of :func:`gostore.client.decommission.retire`.
         """
         await retire(self._connection(), node)
 

@@ -268,8 +268,9 @@ class Watch(SyncTwins):
         return changes
 
     async def _wait(self, taken: int, timeout_s: float | None) -> list[Change]:
-        """Wait for changes beyond the first ``taken``, and return all that are buffered.
+        """Wait until the watch has undelivered changes, and return all that are buffered.
 
+        ``taken`` is the number of changes that the consumer has received so far; these are dropped from the buffer.
         Returns an empty list if ``timeout_s`` expires or the watch is closed.
         """
         if self._range is None:
@@ -345,8 +346,9 @@ class Watch(SyncTwins):
             self._arrived.set()
 
     async def _check_dropped(self, connection: Connection) -> None:
-        """Verify a shard's claim that the container was dropped. If it is false, raise ``Unavailable`` to cause a
-        retry.
+        """Verify a shard's claim that the watched container (a key-value collection) was dropped.
+
+        Raises ``Unavailable``, to cause a retry, if the claim is false or cannot be verified.
 
         A shard that has forgotten some dropped containers treats every unknown container as dropped, until a node looks
         the container up; see :mod:`gostore.services.db.dropped_containers`.

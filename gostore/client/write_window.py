@@ -49,7 +49,10 @@ class WriteWindow:
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[None]:
-        """Wait for a free slot in the window and hold it during the block. The block's duration adjusts the window."""
+        """Wait until the limit on writes in flight admits another, and count the ``with`` block as that write.
+
+        The block's duration adjusts the limit.
+        """
         if self.under_way >= self.size or self._waiting:
             await self._wait()
         else:
@@ -64,7 +67,7 @@ class WriteWindow:
             self._admit()
 
     async def _wait(self) -> None:
-        """Wait in the queue until :meth:`_admit` gives this write a slot."""
+        """Queue a write until :meth:`_admit` finds room for it under the limit on writes in flight."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(future)
         try:

@@ -103,7 +103,10 @@ class ClassroomClient(Client):
             ) from None
 
     def _members(self) -> tuple[str, ...]:
-        """Return the addresses of the teacher's nodes. The one in the code may be down when this node restarts."""
+        """Return the addresses of all of the teacher's nodes, through which the student's node joins the cluster.
+
+        The single address in the join code is not enough: that node may be down when the student's node restarts.
+        """
         members = self._connected().members
         return tuple(str(address) for name, address in members.items() if is_anchor(name))
 

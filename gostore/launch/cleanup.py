@@ -1,4 +1,4 @@
-"""Cleans up the resources of a launched cluster: its zygote with all nodes, its connection and its directory.
+"""Cleans up a launched cluster: its zygote (fork server) with all nodes, its connection and its directory.
 
 There are four cases. If the cluster is stopped, everything is shut down and awaited. If the cluster object is
 garbage-collected, the same happens in the background. If the interpreter exits, an ``atexit`` handler does it. If the
@@ -22,7 +22,7 @@ AT_EXIT_TIMEOUT_S: Final = 20.0
 
 
 class ClusterResources:
-    """The resources of a launched cluster that need cleanup: its zygote, its connection and its directory.
+    """The resources of a launched cluster that need cleanup: its fork server, its connection and its directory.
 
     They are kept apart from the cluster object, so that they can be released after it is garbage-collected.
     """
@@ -82,7 +82,10 @@ _LIVE: dict[int, ClusterResources] = {}
 
 
 def _end_all() -> None:
-    """Shut down all clusters at interpreter exit. (If the interpreter is killed, their zygotes do this.)"""
+    """Shut down all launched clusters at interpreter exit.
+
+    If the interpreter is killed, each cluster's zygote (the fork server that starts its nodes) does this instead.
+    """
     for belongings in list(_LIVE.values()):
         if belongings.ours:
             future = asyncio.run_coroutine_threadsafe(belongings.end(), belongings.thread.loop)

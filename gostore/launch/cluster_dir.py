@@ -40,9 +40,10 @@ def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any
 
 
 class ClusterDirectory:
-    """The locked directory of one cluster, with its zygote process. Without a path, the directory is temporary.
+    """The locked directory of one cluster, with its zygote (the fork server that starts the nodes).
 
-    Call :meth:`boot` before any slow imports, so that the zygote starts in parallel with them.
+    Without a path, the directory is temporary. Call :meth:`boot` before any slow imports, so that the zygote starts in
+    parallel with them.
     """
 
     def __init__(self, path: str | os.PathLike[str] | None, *, entry: str = NODE_ENTRY) -> None:
@@ -63,7 +64,10 @@ class ClusterDirectory:
         return self._process
 
     def boot(self) -> None:
-        """Lock the directory and start its zygote. Raises :class:`ConfigError` if it is in use or not usable."""
+        """Lock the directory and start its zygote (the fork server that starts the nodes).
+
+        Raises :class:`ConfigError` if it is in use or not usable.
+        """
         try:
             make_private("path", self.root)
             check_owner("path", self.root / RECORD)
@@ -89,7 +93,7 @@ class ClusterDirectory:
             ) from None
 
     def abandon(self) -> None:
-        """Kill a zygote that has not received any request yet, and release the directory."""
+        """Cancel a launch: kill the nodes' fork server, which has had no request yet, and release the directory."""
         if self._process is not None and self._process.stdin is not None and self._process.stdout is not None:
             # It has no children yet, and its imports may keep it from reacting to a gentler request for seconds.
             self._process.kill()

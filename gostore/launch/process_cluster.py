@@ -116,13 +116,20 @@ class ProcessClusterBase(Cluster):
     # the nodes and their settings
 
     def _sources(self, policies: Mapping[str, type]) -> dict[str, Any]:
-        """Validate the policy classes and return them serialized for a node's settings. Raises :class:`PolicyError`."""
+        """Validate the user's policy classes, which replace parts of a node such as placement or replication.
+
+        Returns the classes serialized for a node's settings. Raises :class:`PolicyError`.
+        """
         return checked_policies(policies)
 
     def _plan(
         self, nodes: int | None, secret: str | None, policies: Mapping[str, type], settings: Mapping[str, Any]
     ) -> None:
-        """Fill ``_processes`` from the arguments and from the files in the directory. Raises :class:`ConfigError`."""
+        """Determine the cluster's nodes, settings and secret, and register each node's process without starting it.
+
+        The values come from the arguments and, for an existing cluster, from its ``cluster.json``. Raises
+        :class:`ConfigError`.
+        """
         if nodes is not None and (type(nodes) is not int or not 1 <= nodes <= NODES_MAX):
             raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
         for reserved in ("name", "data_dir", "cluster", "join", "tcp_port", "udp_port", "policies"):
@@ -230,7 +237,7 @@ class ProcessClusterBase(Cluster):
         await self._wait_started(list(self._processes.values()))
 
     async def _convert_former(self) -> None:
-        """Migrate ``primary_backup`` data from the format of earlier releases."""
+        """Convert shards that earlier releases stored under the ``primary_backup`` replication policy to Raft logs."""
         from gostore.recovery.migrate_primary_backup import convert
 
         await convert(

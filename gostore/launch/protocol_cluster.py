@@ -84,7 +84,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     # recording
 
     async def recording(self) -> Recording:
-        """Return the recording of the run. See :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.recording`."""
+        """Return the recording of the run: the inputs that each node's protocol received, for replay.
+
+        See :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.recording`.
+        """
         if self._left is not None:
             return self._left
         return self._recorded(await self.attributes() if self._running else {})
@@ -116,7 +119,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         return connection
 
     async def _follow(self, name: str) -> None:
-        """Do nothing when a process starts. :meth:`_begin` subscribes to its events just before its protocol starts."""
+        """Override the hook that subscribes to a newly started node's events, so that it does nothing.
+
+        :meth:`_begin` subscribes instead, just before the node's protocol starts.
+        """
 
     def _on_event(self, event: Event) -> None:
         if event.kind == "deliver":
@@ -124,7 +130,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         super()._on_event(event)
 
     async def _begin(self, names: list[str]) -> None:
-        """Subscribe to the nodes' events and start their protocol. Raises :class:`PolicyError` if the class fails."""
+        """Subscribe to the events of the named nodes, and start the user's protocol on each.
+
+        Raises :class:`PolicyError` if the user's protocol class raises an exception during its start.
+        """
         self._known |= dict.fromkeys(names)
         for name in names:
             await super()._follow(name)

@@ -64,7 +64,7 @@ class Peers:
 
 @service("admin")
 class ProtocolAdmin(ControlService):
-    """The ``admin`` service of a protocol node, through which the testbed queries and controls it."""
+    """The ``admin`` service of a protocol node, through which the cluster's launcher queries and controls it."""
 
     def __init__(self, env: Env, endpoint: Endpoint, node: ProtocolNode) -> None:
         super().__init__(env, endpoint, node.request_stop)
@@ -89,7 +89,7 @@ class ProtocolService:
 
     @remote
     async def begin(self, call: Call, peers: dict, channels: str, begun_s: float, wall_s: float) -> bool:  # type: ignore[type-arg]
-        """Start the protocol. Returns False if the class raises during its start.
+        """Start the user's protocol on this node. Returns False if the protocol class raises during its start.
 
         ``peers``: the addresses of all other nodes, by name. ``begun_s`` and ``wall_s``: the monotonic time and the
         wall-clock time that correspond to the cluster's time 0.
@@ -134,7 +134,11 @@ class ProtocolService:
 
 
 class ProtocolNode(StoppableNode):
-    """A node that runs a user's protocol: an RPC endpoint, two services, and the driver once the protocol starts."""
+    """A node process that runs a user's protocol class.
+
+    It has an RPC endpoint with two services, one for administration and one for the protocol's messages. Once the
+    protocol starts, a driver passes messages, requests and timers to the class.
+    """
 
     def __init__(self, config: NodeConfig, env: Env) -> None:
         super().__init__()
@@ -290,7 +294,7 @@ class ProtocolNode(StoppableNode):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a protocol node in a child of the zygote and return its exit status. See
+    """Run a protocol node in a child of the zygote (the cluster's fork server) and return its exit status. See
     :func:`gostore.node_process.run_forked`.
     """
     return run_forked(lambda on_ready: _serve(config, sockets, on_ready), ready_fd)

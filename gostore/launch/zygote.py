@@ -75,7 +75,7 @@ Entry = Callable[[NodeConfig, dict[str, socket.socket], int], int]
 
 @dataclass
 class Child:
-    """A node process that the zygote has forked, with the pipe on which it reports the outcome of its start."""
+    """A node process that the fork server has started, with the pipe on which it reports the outcome of its start."""
 
     node: str
     pid: int
@@ -111,7 +111,10 @@ class Zygote:
         }
 
     def run(self) -> None:
-        """Serve requests until the owner exits or terminates the zygote, then kill all children."""
+        """Serve requests until the process that launched this fork server exits or terminates it.
+
+        All child processes, the nodes, are then killed.
+        """
         self._listen()
         try:
             self._send({"event": "hello", "pid": os.getpid()})
@@ -256,7 +259,7 @@ class Zygote:
             os._exit(status)
 
     def _on_report(self, child: Child) -> None:
-        """Read a child's startup report (ready, or the reason for its failure) and forward it to the owner."""
+        """Read a child's startup report (ready, or why it failed) and forward it to the launching process."""
         if child.ready_fd < 0:
             return  # Its exit was handled in the same iteration, which also drained the pipe.
         lines, closed = _read_lines(child.ready_fd, child.unread)
@@ -397,7 +400,9 @@ def _private_streams() -> tuple[int, int]:
 
 
 def main() -> None:
-    """Run the zygote. Its only argument is a JSON object of options (see :mod:`gostore.launch.zygote_start`).
+    """Run the zygote (the fork server that starts the nodes).
+
+    Its only argument is a JSON object of options (see :mod:`gostore.launch.zygote_start`).
 
     ``owner``: the process that it must not outlive. ``entry``: the ``MODULE:FUNCTION`` that runs a node in the child.
     ``remove``: a directory to delete on exit, or null. ``path``: directories to append to the module search path.

@@ -1,4 +1,7 @@
-"""The client side of the zygote's protocol: sends requests, and receives replies and events, over two pipes."""
+"""The client side of the protocol of the zygote (the fork server that starts the nodes).
+
+It sends requests, and receives replies and events, over two pipes.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +50,7 @@ class ZygoteClient:
         self._closed = False
 
     async def open(self) -> None:
-        """Connect to the zygote's pipes and start reading its output."""
+        """Connect to the pipes of the zygote (the cluster's fork server) and start reading its output."""
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader(limit=LINE_SIZE_BYTES_MAX)
         output, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), self._process.stdout)
@@ -57,14 +60,15 @@ class ZygoteClient:
             self.close()
 
     async def hello(self, timeout_s: float = REQUEST_TIMEOUT_S) -> None:
-        """Wait until the zygote has finished its imports and accepts requests, for at least :data:`REQUEST_TIMEOUT_S`.
+        """Wait until the zygote (the cluster's fork server) has finished its imports and accepts requests.
 
-        Raises :class:`Unavailable`, with the end of the zygote's log, if it does not come up.
+        The timeout is at least :data:`REQUEST_TIMEOUT_S`. Raises :class:`Unavailable`, with the end of the zygote's
+        log, if it does not come up.
         """
         await self._within(self._hello, max(timeout_s, REQUEST_TIMEOUT_S))
 
     async def request(self, do: str, **arguments: Any) -> dict[str, Any]:
-        """Send the command ``do`` to the zygote and return its reply.
+        """Send the command ``do`` to the zygote (the cluster's fork server) and return its reply.
 
         Raises the error that the zygote reports, or :class:`Unavailable` if the zygote has exited or (indefinite) does
         not reply.
@@ -92,7 +96,7 @@ class ZygoteClient:
             raise Unavailable(message, definite=False) from None
 
     def close(self) -> None:
-        """Make the zygote and its children terminate, without waiting.
+        """Make the zygote (the cluster's fork server) and its child nodes terminate, without waiting.
 
         Closing its input is not enough, because a fork of this process may hold the pipe open.
         """
@@ -102,7 +106,10 @@ class ZygoteClient:
             self._input.close()
 
     async def ended(self) -> None:
-        """Terminate the zygote, which kills its children first, and reap it. It is killed if it takes too long."""
+        """Terminate the zygote (the cluster's fork server), which kills its child nodes first, and reap it.
+
+        The zygote is killed if it takes too long.
+        """
         self.close()
         if self._reading is not None:
             try:

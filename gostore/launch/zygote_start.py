@@ -1,7 +1,7 @@
-"""Starts the zygote process.
+"""Starts the zygote process, the fork server that starts a cluster's nodes.
 
-This module keeps its imports small: it runs before anything else is loaded, so that the zygote and its owner boot in
-parallel.
+This module keeps its imports small: it runs before anything else is loaded, so that the zygote and the launching
+process boot in parallel.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ NODE_ENTRY = "gostore.node:main_in_child"
 
 
 def start_zygote(log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = None) -> subprocess.Popen[bytes]:
-    """Start the zygote in a new session and return without waiting for it.
+    """Start the zygote (the cluster's fork server) in a new session and return without waiting for it.
 
     ``log``: the file for its output. ``remove``: a directory that it deletes when it exits. Raises ``OSError``.
     """

@@ -45,7 +45,10 @@ _GET_GENERATION: Final = 0x80087601
 
 
 def read_anchor_identity(root: Path) -> AnchorIdentity:
-    """Return the inode number, ctime and generation of the anchor file in ``root``, creating the file if necessary."""
+    """Return the inode number, ctime and inode generation of the anchor file in ``root``, creating it if necessary.
+
+    The anchor is an empty marker file that is never modified, so a change of these values reveals a copied directory.
+    """
     anchor = root / ANCHOR
     try:
         os.close(os.open(anchor, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
@@ -71,9 +74,10 @@ def _generation(file: Path) -> int:
 
 
 def is_copy(root: Path, known: object) -> bool:
-    """Return whether ``root`` is a copy of the directory whose anchor identity was recorded as ``known``.
+    """Return whether the data directory ``root`` is a copy, rather than the original that ``known`` identifies.
 
-    Returns False if no valid identity was recorded (for example, if ``known`` is None).
+    ``known`` holds the recorded inode number, ctime and inode generation of the original's anchor, an empty marker
+    file. Returns False if no valid identity was recorded (for example, if ``known`` is None).
     """
     if not (isinstance(known, list) and len(known) in (2, 3)):
         return False
@@ -106,7 +110,8 @@ def refuse_copy(root: Path) -> None:
 def _write_durably(file: Path, text: str) -> None:
     """Replace ``file`` with ``text`` atomically and durably.
 
-    Call this after creating the anchor, so that a power failure cannot preserve this file but lose the anchor.
+    Call this after creating the anchor, the marker file that identifies the directory, so that a power failure cannot
+    preserve this file but lose the anchor.
     """
     draft = file.with_suffix(".tmp")
     with draft.open("w", encoding="ascii") as out:

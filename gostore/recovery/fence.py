@@ -60,7 +60,7 @@ def id_of(secret: str) -> str | None:
 
 
 def read(disk: Disk) -> Fence | None:
-    """Return the fence stored in a data directory, or None if it has none.
+    """Return the fence (the record of a quorum-loss recovery) stored in a data directory, or None if it has none.
 
     Raises ``Corrupt``, or ``NotSupported`` for another format version.
     """
@@ -81,7 +81,10 @@ def read(disk: Disk) -> Fence | None:
 
 
 async def write(env: Env, fence: Fence) -> None:
-    """Write ``fence`` to the node's data directory atomically and durably. Raises ``Unavailable`` if the disk fails."""
+    """Write ``fence``, the record of a quorum-loss recovery, to the node's data directory atomically and durably.
+
+    Raises ``Unavailable`` if the disk fails.
+    """
     temporary = f"{FILE}.tmp"
     try:
         file = env.disk.open(temporary, create=True)
@@ -98,10 +101,11 @@ async def write(env: Env, fence: Fence) -> None:
 
 
 async def pass_fence(env: Env, secret: str) -> Fence | None:
-    """Check that the data directory and ``secret`` belong to the same recovery, and return the fence, if any.
+    """Check that the data directory and the cluster's ``secret`` stem from the same quorum-loss recovery, if any.
 
-    Call this before using any data in the directory. An unused directory gets the fence that the secret names. Raises
-    ``ConfigError`` on a mismatch, and the errors of :func:`read`.
+    Returns the directory's fence, its record of that recovery, or None if the cluster was never recovered. Call this
+    before using any data in the directory. An unused directory gets a fence for the recovery that the secret names.
+    Raises ``ConfigError`` on a mismatch, and the errors of :func:`read`.
     """
     wanted, stored = id_of(secret), read(env.disk)
     if stored is None and wanted is not None:

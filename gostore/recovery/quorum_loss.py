@@ -259,7 +259,11 @@ def _replica(env: Env) -> str:
 
 
 def _groups(view: View) -> list[tuple[int, str, tuple[str, ...]]]:
-    """Return ``(number, name, initial members)`` for every Raft group. The masters' initial members are unknown."""
+    """Return ``(number, name, initial members)`` for every Raft group of the cluster.
+
+    Each shard has a group. The first entry is the masters' group (the Raft group that replicates the membership), whose
+    initial members are unknown and left empty.
+    """
     return [
         (MASTERS_GROUP, "masters", ()),
         *((GROUPS_FROM + shard, f"shard {shard}", founders) for shard, founders in enumerate(view.founders)),
@@ -327,7 +331,10 @@ def _judge(
 
 
 def _begin_masters(journal: ReplicaJournal, repair: GroupRepair, only: Configuration, view: View) -> None:
-    """Replace the masters' log with a snapshot of ``view``, as if a leader had sent that snapshot."""
+    """Replace a survivor's log of the Raft group that replicates the membership with a snapshot of ``view``.
+
+    The snapshot is installed as if a leader had sent it.
+    """
     journal.begin_installation(Point(journal.last + 1, repair.term), only)
     machine = MembershipMachine(view, lambda event, view: None)
     for part in fragments(machine.snapshot()):
@@ -337,7 +344,7 @@ def _begin_masters(journal: ReplicaJournal, repair: GroupRepair, only: Configura
 
 
 def _newest_view(wals: Mapping[str, Wal], cluster: str) -> View:
-    """Return the newest membership view that any survivor has saved or has in its log of the masters' group.
+    """Return the newest membership view that any surviving node has saved or has in its membership Raft log.
 
     Raises ``BadRequest`` if the nodes never belonged to a complete cluster, or belong to another cluster.
     """

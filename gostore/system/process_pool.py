@@ -60,7 +60,10 @@ class LostJob:
 
 
 class Worker(Generic[Job, Result]):
-    """Runs jobs in one child process, which it starts on demand. Use it from one thread. ``prepare`` is pickled."""
+    """Runs jobs in one child process, which it starts on demand. Use it from one thread.
+
+    ``prepare`` is pickled and called once in the child, where it returns the function that runs a job.
+    """
 
     def __init__(self, prepare: Prepare[Job, Result]) -> None:
         self._prepare = prepare
@@ -164,10 +167,12 @@ def _close(process: subprocess.Popen[bytes]) -> None:
 
 
 class Pool(Generic[Job, Result]):
-    """Runs jobs in parallel worker processes, and yields ``(job, result or Lost)`` in completion order.
+    """Runs jobs in parallel worker processes, and yields ``(job, result or LostJob)`` in completion order.
 
-    Use it as a context manager: leaving the block kills the processes, even in the middle of a job. Iterating raises
-    the same errors as :meth:`Worker.run`.
+    A :class:`LostJob` stands for a job whose process died or timed out.
+
+    Use the pool as a context manager: leaving the block kills the processes, even in the middle of a job. Iterating
+    raises the same errors as :meth:`Worker.run`.
     """
 
     def __init__(

@@ -125,7 +125,10 @@ def _leaders(answers: Mapping[str, Status], about: Status, silent: list[str]) ->
 
 
 def _leaderless_remedy(about: Status, silent: list[str], *, lost: bool = False) -> str:
-    """Return the remedy for a leaderless group. ``lost``: the responding nodes hold no majority of its replicas."""
+    """Return advice for the operator on a Raft group without a leader, such as which nodes to restart.
+
+    ``lost``: the responding nodes hold no majority of the group's replicas.
+    """
     down = [name for name, member in about["members"].items() if member["state"] == "offline" or name in silent]
     if down:
         return f"start {' and '.join(down)} again, or if their disks are lost for good, see gostore recover --help"
@@ -135,7 +138,10 @@ def _leaderless_remedy(about: Status, silent: list[str], *, lost: bool = False) 
 
 
 def _masters(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
-    """Return a problem if the masters' group, which decides on membership, lacks a leader or its full set of voters."""
+    """Return the health problem, if any, of the masters' group (the Raft group that replicates the membership).
+
+    The list has one problem if the group lacks a leader or its full set of voters, and is empty otherwise.
+    """
     voting_reports = [status["voting"] for status in answers.values() if "voting" in status]
     leading = [voting for voting in voting_reports if voting["leads"]]
     if voting_reports and not leading:
@@ -179,17 +185,18 @@ def _capacity(answers: Mapping[str, Status]) -> list[Problem]:
 
 
 def complete(found: Iterable[Problem]) -> bool:
-    """Return whether the problems include no missing replica or node, so that it is safe to stop another node.
+    """Return whether it is safe to stop another node, given the cluster's health problems.
 
-    Only a full disk or full memory is tolerated.
+    A full disk or full memory is tolerated. Any other problem, such as a missing replica or node, gives False.
     """
     return all(problem.kind.startswith(("disk ", "memory ")) for problem in found)
 
 
 def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:
-    """Convert the result of :meth:`gostore.client.files.FsHandle.lost` into problems.
+    """Return health problems for files that have a chunk without an intact replica.
 
-    Lost files are no reason to keep a node from being stopped.
+    ``files`` is the result of :meth:`gostore.client.files.FsHandle.lost`. Unlike missing replicas, lost files do not
+    make it unsafe to stop a node.
     """
     detected = [Problem(f"lost {file['path']}", file["reason"], file["action"]) for file in files[:LOST_SHOWN]]
     if len(files) > LOST_SHOWN:

@@ -23,7 +23,9 @@ Told = Mapping[str, Mapping[str, Any]]
 
 
 def merged_groups(told: Told, *, fresh: Collection[str], alive: Collection[str]) -> list[dict[str, Any]]:
-    """Merge the nodes' reports into the ``groups`` of a cluster snapshot. :mod:`gostore.viz.cluster.graph` has the
+    """Merge the nodes' reports on their Raft groups, and return one cluster-wide description of each group.
+
+    The result is the ``groups`` entry of the cluster's status snapshot; :mod:`gostore.viz.cluster.graph` has the
     schema.
 
     ``told``: each node's latest report. ``fresh``: the nodes whose report is current. ``alive``: the nodes that are

@@ -17,7 +17,7 @@ SCHEMA_VERSION = 2
 
 @dataclass(slots=True)
 class NodeFacts:
-    """The input for one node of a status snapshot: the testbed's data on its process, and its latest status report.
+    """One node's input to the cluster's status snapshot: the state of its process, and its latest status report.
 
     ``stale`` is true if the node did not reply to the latest query.
     """

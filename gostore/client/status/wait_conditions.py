@@ -1,4 +1,4 @@
-"""The conditions that a testbed can wait for, as pure functions of the nodes' status reports.
+"""The conditions of a cluster that a caller can wait for, as pure functions of the nodes' status reports.
 
 Each function takes the replies of the running nodes (a status, or the error that came instead). It returns the reasons
 why the condition does not hold yet, as ``(node, reason)`` pairs that read as a sentence: ``("n3", "is joining")``. An
@@ -36,8 +36,9 @@ def silent(statuses: Statuses) -> Missing:
 def not_ready(statuses: Statuses) -> Missing:
     """Return the reasons why the cluster is not ready yet.
 
-    The cluster is ready when every node is online, sees all others as online, has the same epoch and knows the master,
-    and all members of the masters' group vote.
+    The cluster is ready when every node is online, sees all others as online, has the same membership epoch and knows
+    the master, and all members of the masters' group (the Raft group that replicates the membership) vote. The master
+    is that group's leader.
     """
     return _with_quorum_loss(_not_online(statuses) or _not_voting(statuses), statuses)
 
@@ -60,9 +61,11 @@ def _not_online(statuses: Statuses) -> Missing:
 
 
 def _not_voting(statuses: Statuses) -> Missing:
-    """Return the reasons why the masters' group does not have its full set of voters yet.
+    """Return the reasons why the Raft group that replicates the membership lacks its full set of voters.
 
-    Only the group's leader knows this. While a majority is running, a leader will be elected.
+    Each reason is a ``(node, reason)`` pair: this group, the masters' group, is electing a leader or is still changing
+    its voters. Only its leader knows whether the set is complete. A missing leader is reported only while a majority is
+    running, because only then can one be elected.
     """
     voting_reports = _voting(statuses)
     leaders = [name for name, voting in voting_reports.items() if voting["leads"]]
@@ -76,10 +79,10 @@ def _not_voting(statuses: Statuses) -> Missing:
 
 
 def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
-    """Return the reasons why the cluster has not settled yet.
+    """Return ``(node, reason)`` pairs that say why the cluster has not settled yet, or an empty list if it has.
 
-    The cluster has settled when it is ready, no node sees a node of ``gone`` as online, and no node has background work
-    left.
+    The cluster has settled when it is ready (all nodes are online and agree on the membership; see :func:`not_ready`),
+    no node sees a node of ``gone`` as online, and no node has background work left.
     """
     missing, gone = _not_online(statuses) or _not_voting(statuses), list(gone)
     for name, status in successful_statuses(statuses).items():
@@ -89,7 +92,10 @@ def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
 
 
 def not_seen_as(node: str, state: str) -> Condition:
-    """Return the condition that all other nodes see ``node`` in ``state``."""
+    """Return a wait condition that holds once all other nodes see ``node`` in the membership state ``state``.
+
+    The condition is a function that takes the nodes' status reports and returns the reasons why it does not hold yet.
+    """
 
     def missing(statuses: Statuses) -> Missing:
         others = {name: status for name, status in statuses.items() if name != node}
@@ -104,7 +110,10 @@ def not_seen_as(node: str, state: str) -> Condition:
 
 
 def not_at_epoch(epoch: int) -> Condition:
-    """Return the condition that all nodes have installed this membership epoch or a later one."""
+    """Return a wait condition that holds once all nodes have installed this membership epoch or a later one.
+
+    The condition is a function that takes the nodes' status reports and returns the reasons why it does not hold yet.
+    """
 
     def missing(statuses: Statuses) -> Missing:
         behind = [
@@ -118,13 +127,17 @@ def not_at_epoch(epoch: int) -> Condition:
 
 
 def _with_quorum_loss(missing: Missing, statuses: Statuses) -> Missing:
-    """Prepend the loss of the masters' quorum, if any, to the reasons: it blocks every membership change."""
+    """Return ``missing``, the reasons why a wait condition does not hold, with a lost quorum as the first reason.
+
+    That reason is added only if ``missing`` is not empty and the masters' group (the Raft group that replicates the
+    membership) has lost its quorum, which blocks every membership change.
+    """
     lost = _lost_quorum(statuses) if missing else None
     return missing if lost is None else [lost, *missing]
 
 
 def _lost_quorum(statuses: Statuses) -> tuple[str, str] | None:
-    """Return a ``(node, reason)`` pair if the masters' group has lost its quorum, otherwise None.
+    """Return a ``(node, reason)`` pair if the Raft group that replicates the membership has no quorum, else None.
 
     A group with a single voter loses its quorum with that voter.
     """

@@ -43,10 +43,10 @@ async def read_together(connection: Connection, paths: Sequence[str]) -> list[Kn
 
 
 def folder_of(path: Any) -> tuple[str, int] | None:
-    """Return the batching key of a path for :func:`batch_small_files`, ``(directory, 0)``, or None if it cannot be
-    batched.
+    """Return ``(directory, 0)`` for a path, or None if the file cannot be read in a batch with others.
 
-    The size is given as 0 because it is not known before the read.
+    This is the ``(directory, size)`` pair by which :func:`batch_small_files` groups files. The size is given as 0
+    because it is not known before the read.
     """
     if not isinstance(path, str):
         return None

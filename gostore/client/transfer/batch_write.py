@@ -36,8 +36,10 @@ class SmallFile:
 
     @classmethod
     def of(cls, path: str, content: Content) -> Self:
-        """Load content for which :func:`directory_and_size` returns a size. Raises :class:`BadRequest` if it cannot be
-        read.
+        """Create a :class:`SmallFile` by loading ``content`` (text, bytes or a local file) into memory.
+
+        The content must be of a kind whose size :func:`directory_and_size` can tell. Raises :class:`BadRequest` if it
+        cannot be read.
         """
         if isinstance(content, str):
             return cls(path, content.encode())

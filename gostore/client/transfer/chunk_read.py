@@ -52,7 +52,10 @@ class ReadRange(NamedTuple):
 
 
 async def owners_of(connection: Connection, header: Mapping[str, Any], size: int) -> dict[str, list[str]]:
-    """Return the nodes that should hold each chunk of a file, or an empty mapping if a read of ``size`` is small."""
+    """Return the nodes that should hold each chunk of a file, by chunk name.
+
+    The mapping is empty if the read, of ``size`` bytes, is too small to be worth this lookup.
+    """
     keys = [key for key, _ in header["chunks"]] if size >= OWNERS_FROM_BYTES else []
     owners: dict[str, list[str]] = {}
     for first in range(0, len(keys), CHUNKS_MAX):
@@ -63,7 +66,10 @@ async def owners_of(connection: Connection, header: Mapping[str, Any], size: int
 
 
 def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str, list[str]]) -> Iterator[ReadRange]:
-    """Split the bytes from ``start`` to ``end`` of a file into ranges. ``owners`` comes from :func:`owners_of`."""
+    """Split the bytes from ``start`` to ``end`` of a file into ranges, and yield one for each read request.
+
+    ``owners`` maps each chunk to the nodes that should hold it. A range is assigned to a node with most of its chunks.
+    """
     chunks = iter(header["chunks"])
     key, length, low = "", 0, 0  # The chunk in which the previous range ended, and its offset in the file.
     for number, first in enumerate(range(start, end, PIECE_SIZE_BYTES), 1):

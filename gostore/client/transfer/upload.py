@@ -74,12 +74,18 @@ class FileWriter:
         """The log that commits the writes in each directory, where a node has named another than the path implies."""
 
     def _wire_request(self, request: RequestId, path: str) -> list[Any]:
-        """Return a request id in wire format, tagged with the log that decides the request in all its attempts."""
+        """Return a write's request id in wire format, tagged with the replicated log that deduplicates its attempts.
+
+        The tag is the log that a node last recommended for the file's directory, or empty if none is cached.
+        """
         client, number, settled_below = request
         return [f"{client}@{self._logs.get(path.rpartition('/')[0], '')}", number, settled_below]
 
     def _learn(self, path: str, reply: dict[str, Any]) -> None:
-        """Cache a reply's hint about the log that commits writes in the file's directory most cheaply."""
+        """Remove the ``log`` hint from a write's reply, and cache it for later writes in the same directory.
+
+        The hint names the replicated log that commits writes in that directory most cheaply.
+        """
         log = reply.pop("log", None)
         if log is not None:
             self._logs[path.rpartition("/")[0]] = log
