@@ -27,8 +27,8 @@ from gostore.core.env_interfaces import Clock, Disk, File, Rng
 from gostore.core.errors import ConfigError
 from gostore.core.events import Events
 from gostore.core.hlc import NodeHybridClock
+from gostore.system.available_memory import free_bytes
 from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, connections_max
-from gostore.system.memory import free_bytes
 from gostore.system.net_interfaces import own_address
 from gostore.system.private_dirs import make_private
 
@@ -121,7 +121,9 @@ class Env:
     aes: bool = True
     """Whether the CPU has AES instructions. Without them, ChaCha20 is the faster cipher."""
     codec: Callable[..., Any] | None = None
-    """A replacement for :class:`gostore.comm.packets.Codec`, which encrypts and decrypts packets, or None to use it."""
+    """A replacement for :class:`gostore.comm.packet_encryption.Codec`, which encrypts and decrypts packets, or None to
+    use it.
+    """
     stamps: Callable[[Any], NodeHybridClock] = NodeHybridClock
     """Creates the node's hybrid logical clock from the wall clock ``clock``."""
     events: Events = field(init=False)

@@ -14,8 +14,8 @@ from gostore import materials
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.lab.grading.break_it import game_of
+from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import load_lab
-from gostore.lab.mistakes import equal_solution
 from gostore.usercode.capture.from_text import Cell
 
 ROOT = Path(__file__).parent.parent

@@ -16,8 +16,8 @@ import gostore as gs
 from gostore.client.connection import Connection
 from gostore.config import NodeConfig, StorageConfig
 from gostore.consensus.configuration import NOBODY
-from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import Point
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import HardState
 from gostore.core.errors import BadRequest, ConfigError, Corrupt, GoStoreError, NotSupported
 from gostore.env import Env

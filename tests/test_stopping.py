@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 import gostore as gs
-from gostore.core.auth import rest_token
 from gostore.core.errors import Unavailable
+from gostore.core.rest_token import rest_token
 from gostore.sim import SimCluster
 from gostore.sim.cluster import REST_PORT
 

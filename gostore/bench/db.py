@@ -5,7 +5,7 @@ processes and talk to the leader (:mod:`gostore.bench.load`), first 64 clients i
 client. Rounds alternate between the stores, so that all see the same noise. The syncs per write are taken from each
 store's own counters and printed with the results; verify them with ``strace -f -c -e trace=fsync,fdatasync -p PID``.
 
-The benchmark also measures the *recovery* of a million log entries; see :mod:`gostore.bench.recovery`.
+The benchmark also measures the *recovery* of a million log entries; see :mod:`gostore.bench.replica_restart`.
 
 *etcd* gives the same guarantees as GoStore. *Redis* (one server, ``appendfsync always``) and *PySyncObj* (1 ms tick, no
 syncs) give weaker guarantees and are included only for reference. A peer that is not installed is skipped, with
@@ -23,9 +23,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from gostore.bench.cases import Case, case, check_peers
 from gostore.bench.processes import read_line, run_module
-from gostore.bench.recovery import recovery_s
+from gostore.bench.replica_restart import recovery_s
+from gostore.bench.result_format import Case, case, check_peers
 from gostore.bench.store_adapters import OPERATIONS, PEERS, BenchStore, GoStore
 from gostore.core.errors import NotSupported
 

@@ -21,7 +21,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from gostore.bench.cases import Case, case
+from gostore.bench.result_format import Case, case
 from gostore.client.files import FsHandle
 from gostore.core.errors import BadRequest
 from gostore.launch import launch

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from gostore.bench.cases import Case, case, check_peers
+from gostore.bench.result_format import Case, case, check_peers
 from gostore.core.errors import NotSupported, Unavailable
 from gostore.system.extras import how_to_install
 

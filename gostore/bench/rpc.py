@@ -17,8 +17,8 @@ import statistics
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from gostore.bench.cases import Case, case, check_peers
 from gostore.bench.processes import need_module, read_line, run_module
+from gostore.bench.result_format import Case, case, check_peers
 from gostore.core.errors import NotSupported
 
 Result = dict[str, float]

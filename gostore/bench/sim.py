@@ -33,7 +33,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from gostore.bench.cases import Case, case
+from gostore.bench.result_format import Case, case
 from gostore.cluster import RingCache
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig

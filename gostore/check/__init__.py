@@ -9,7 +9,10 @@ from __future__ import annotations
 
 from gostore.check.api import Answer, check, judge
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.invariants import (
+from gostore.check.io.formats import FORMATS, read_history
+from gostore.check.linearizability.checker import Linearizability, Verdict, check_linearizable
+from gostore.check.models import REFUSED
+from gostore.check.store_invariants import (
     Invariant,
     Judgement,
     Violation,
@@ -19,9 +22,6 @@ from gostore.check.invariants import (
     standard_invariants,
     unequal_replicas,
 )
-from gostore.check.io.formats import FORMATS, read_history
-from gostore.check.linearizability.checker import Linearizability, Verdict, check_linearizable
-from gostore.check.models import REFUSED
 from gostore.check.txn.checker import Serializability, Serializable, check_serializable
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import Access, Transaction

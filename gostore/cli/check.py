@@ -114,6 +114,6 @@ def _value(text: str) -> Any:
 
 def _class(named: str) -> Any:
     """Load the class that ``FILE.py:CLASS`` names. Raises :class:`BadRequest` if that fails."""
-    from gostore.usercode.references import load_reference
+    from gostore.usercode.reference_loading import load_reference
 
     return load_reference(named, "class", context=f"--model {named}")[1]

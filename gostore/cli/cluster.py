@@ -16,7 +16,7 @@ from typing import Any, Final
 import click
 
 from gostore.cli.common import at_option, client, command, print_json, report, say, set_option, wants_json
-from gostore.client.status.latest_view import newest_reporter
+from gostore.client.status.membership_reports import newest_reporter
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.system.extras import how_to_install
@@ -199,7 +199,7 @@ def node(
     """
     if stdio is not None:
         from gostore.cli.explore import load_class
-        from gostore.programs.stdio import run as run_stdio
+        from gostore.programs.stdio_adapter import run as run_stdio
 
         sys.exit(run_stdio(load_class(stdio)[1], None if data_dir is None else Path(data_dir)))
     from gostore.config import NodeConfig

@@ -72,7 +72,7 @@ def explore(
 
 def load_class(where: str) -> tuple[Any, Any]:
     """Import the file of ``FILE.py:CLASS``, and return the module and the class. Raises :class:`BadRequest`."""
-    from gostore.usercode.references import load_reference
+    from gostore.usercode.reference_loading import load_reference
 
     return load_reference(where, "class", context=where)
 

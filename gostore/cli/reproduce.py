@@ -26,7 +26,7 @@ def reproduce(name: str | None, trials: int | None, output: Path | None, file: P
     Without NAME, list the experiments. Each is a notebook with a class, a sweep and a plot; `gostore materials` copies
     them.
     """
-    from gostore.experiments.sweeps import reproduce as studies
+    from gostore.experiments.sweeps import published_studies as studies
 
     if name is None:
         rows = [{"name": study.name, "reproduces": study.figure} for study in studies.studies().values()]

@@ -1,9 +1,9 @@
 """Backup and restore of the db containers of a running cluster.
 
-*Backup.* A node takes a consistent cut across all shards (:mod:`gostore.services.db.backup`): a snapshot that contains
-each transaction completely or not at all. The client reads the cut page by page from the nodes that hold it, into a
-*draft*: a temporary file next to the target (``NAME.0123abcd.part``). The draft is renamed to the target once it is
-complete and synced to disk, and is deleted if the backup fails. Only a client that was killed leaves a draft behind,
+*Backup.* A node takes a consistent cut across all shards (:mod:`gostore.services.db.consistent_cut`): a snapshot that
+contains each transaction completely or not at all. The client reads the cut page by page from the nodes that hold it,
+into a *draft*: a temporary file next to the target (``NAME.0123abcd.part``). The draft is renamed to the target once it
+is complete and synced to disk, and is deleted if the backup fails. Only a client that was killed leaves a draft behind,
 which is safe to delete. If one of the nodes fails, the backup restarts with a new cut.
 
 *Restore.* The whole file is read and verified before anything is written. Each container is then filled under a hidden

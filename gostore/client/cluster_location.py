@@ -10,8 +10,8 @@ from pathlib import Path
 from gostore.client.cluster_file import RECORD, read_record
 from gostore.config import split_host_port
 from gostore.core.address import Address
-from gostore.core.auth import rest_token
 from gostore.core.errors import ConfigError
+from gostore.core.rest_token import rest_token
 
 SECRET_VARIABLE = "GOSTORE_SECRET"  # noqa: S105 - the name of a variable
 CLUSTER_VARIABLE = "GOSTORE_CLUSTER"

@@ -33,7 +33,7 @@ from fsspec.utils import tokenize
 from gostore.client.cluster_location import absolute
 from gostore.client.files import FsHandle
 from gostore.client.fsspec_connection import LazyConnection
-from gostore.client.fsspec_paths import LiteralPaths
+from gostore.client.fsspec_literal_paths import LiteralPaths
 from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core.errors import (
     AlreadyExists,

@@ -1,6 +1,6 @@
 """The data model of cluster membership: members, hash rings, views and their watchers. It performs no I/O."""
 
-from gostore.cluster.members import (
+from gostore.cluster.member_records import (
     GLOBAL_RING,
     LIVE,
     MASTERS_RING,

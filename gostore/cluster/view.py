@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 
 from xxhash import xxh32_intdigest
 
-from gostore.cluster.members import (
+from gostore.cluster.member_records import (
     GLOBAL_RING,
     MASTERS_RING,
     Member,

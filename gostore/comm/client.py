@@ -12,8 +12,8 @@ from typing import Any
 
 from gostore.comm import calls, wire
 from gostore.comm.calls import Caller, CallLimits, OutCall
-from gostore.comm.outbox import Outbox
 from gostore.comm.peers import Peer
+from gostore.comm.send_path import Outbox
 from gostore.comm.service_decorators import Reply
 from gostore.comm.wire import HELLO, POKE, REQUEST, RESPONSE, Frame, Origin, ProtocolError
 from gostore.core.adaptive_timeouts import ADVICE, Pace

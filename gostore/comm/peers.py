@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Iterator, Sized
 from typing import Final
 
+from gostore.comm.asyncio_protocols import Stream
 from gostore.comm.calls import CalleeState, Session
-from gostore.comm.packets import PACKET_HEADER_SIZE_BYTES, STREAM_BIT, ReplayWindow
-from gostore.comm.transport import Stream
+from gostore.comm.packet_encryption import PACKET_HEADER_SIZE_BYTES, STREAM_BIT, ReplayWindow
 from gostore.comm.wire import TAG_SIZE_BYTES, Frame, Identity
 from gostore.core.address import Address
 
@@ -66,7 +66,7 @@ class Peer:
 
     ``incarnation`` is the highest one seen, or 0. ``dialect`` is the newest secret that the peer has used in this
     incarnation, or None. ``link`` is the number assigned to the peer with its first packet, or 0.
-    :mod:`gostore.comm.packets` explains both.
+    :mod:`gostore.comm.packet_encryption` explains both.
     """
 
     __slots__ = (

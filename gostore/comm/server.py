@@ -13,9 +13,9 @@ from gostore.comm import calls
 from gostore.comm.calls import Callee, CallLimits, OutCall
 from gostore.comm.client import RpcClient
 from gostore.comm.dispatch import Answer, Dispatcher, Job, error_answer
-from gostore.comm.outbox import Outbox
 from gostore.comm.peer_directory import Directory
 from gostore.comm.peers import NOWHERE, Peer
+from gostore.comm.send_path import Outbox
 from gostore.comm.service_decorators import Call
 from gostore.comm.wire import HELLO_ACK, POKE, REFUSED, REQUEST, UNSEEN, WORKING, Frame, Identity, Origin, Packet
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Unavailable

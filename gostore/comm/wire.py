@@ -1,8 +1,8 @@
 """The wire format of frames and of the parts of a packet: serialization only, with no I/O.
 
 A *frame* is one message: a fixed-size header, the route (``service.function``), the origin (the original caller of a
-redirected request), a msgpack body and raw data. A packet (:mod:`gostore.comm.packets`) carries any number of frames.
-On TCP, a 4-byte length precedes each packet.
+redirected request), a msgpack body and raw data. A packet (:mod:`gostore.comm.packet_encryption`) carries any number of
+frames. On TCP, a 4-byte length precedes each packet.
 
 Sizes are checked before memory is allocated. All invalid input raises :class:`ProtocolError`, whose ``reason`` is one
 of :data:`REASONS`. The endpoint counts the error and continues.
@@ -284,7 +284,8 @@ class Packet:
     """The contents of a packet that has been authenticated and decrypted.
 
     ``dialect`` is 0 if it was encrypted with the cluster's current secret and 1 for the previous one. ``link`` is the
-    sender's number for this receiver, which forms the nonce together with ``counter``; see :mod:`gostore.comm.packets`.
+    sender's number for this receiver, which forms the nonce together with ``counter``; see
+    :mod:`gostore.comm.packet_encryption`.
     """
 
     __slots__ = ("counter", "dialect", "frames", "incarnation", "link", "receiver", "sender", "session")

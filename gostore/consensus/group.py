@@ -24,11 +24,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from gostore.cluster.members import node_of
+from gostore.cluster.member_records import node_of
 from gostore.consensus.configuration import NOBODY, Configuration
-from gostore.consensus.deadlines import fail_future
-from gostore.consensus.journal import TAIL_SIZE_BYTES_MAX, ReplicaJournal
+from gostore.consensus.future_deadlines import fail_future
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, Message, Point, Vote
+from gostore.consensus.persistent_state import TAIL_SIZE_BYTES_MAX, ReplicaJournal
 from gostore.consensus.raft import Raft
 from gostore.consensus.ready import FOLLOWER, LEADER, HardState, ReadState, Ready, Snapshot, Status
 from gostore.consensus.snapshot_fragments import fragments

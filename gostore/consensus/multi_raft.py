@@ -40,10 +40,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Final
 
-from gostore.cluster.members import node_of
+from gostore.cluster.member_records import node_of
 from gostore.comm.endpoint import Endpoint
 from gostore.comm.service_decorators import Call, current_call, remote, service
-from gostore.consensus.deadlines import Deadlines
+from gostore.consensus.future_deadlines import Deadlines
 from gostore.consensus.group import Compaction, Group, StateMachine
 from gostore.consensus.messages import OF_LEADERS, Append, Chunk, Message, message_from_wire, size_of
 from gostore.consensus.raft import Raft
@@ -54,7 +54,7 @@ from gostore.core.adaptive_timeouts import DISK
 from gostore.core.errors import Corrupt, GoStoreError, Timeout, Unavailable
 from gostore.core.events import EventId, current_cause
 from gostore.env import Env
-from gostore.storage.disk_errors import START_EMPTY
+from gostore.storage.disk_failure_advice import START_EMPTY
 from gostore.storage.wal import Wal
 
 UNSYNCED_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024

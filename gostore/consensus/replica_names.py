@@ -1,10 +1,10 @@
 """The mapping between node names and replica names. Pure.
 
 The members of a Raft group are *replicas*. A replica is a node together with the data directory that stores its votes
-and its log (:func:`gostore.cluster.members.replica_of`). A node whose directory was lost or replaced is a new replica
-with the same node name. It never votes or counts in place of the old replica, even if old messages are still in flight.
-Instead the group adds it as a learner, lets it catch up, and swaps it for the old replica in a single membership
-change.
+and its log (:func:`gostore.cluster.member_records.replica_of`). A node whose directory was lost or replaced is a new
+replica with the same node name. It never votes or counts in place of the old replica, even if old messages are still in
+flight. Instead the group adds it as a learner, lets it catch up, and swaps it for the old replica in a single
+membership change.
 
 The layers above the groups use node names. In a configuration shown to them, a node's current replica has the node's
 name, and an old replica has a name that matches no node. Comparing the group with the cluster's members then shows one
@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from gostore.cluster.members import MARKED, node_of
+from gostore.cluster.member_records import MARKED, node_of
 from gostore.consensus.configuration import Configuration
 
 

@@ -30,7 +30,7 @@ from gostore.core.errors import Conflict, Corrupt, GoStoreError, NotEmpty, NotFo
 from gostore.experiments.run_checks import converge, defects
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate
-from gostore.sim.disk_loss import intact_chunks
+from gostore.sim.disk_loss_safety import intact_chunks
 from gostore.sim.errors import SimulationError
 
 CLIENTS: Final = 4

@@ -43,7 +43,7 @@ from gostore.viz.spacetime.model import SpaceTime, space_time
 if TYPE_CHECKING:
     from gostore.experiments.simulation import Run, SimulatedRun
     from gostore.explore.replay.counterexample import CounterexampleReplay
-    from gostore.explore.replay.recording import RecordingReplay
+    from gostore.explore.replay.recording_replay import RecordingReplay
 
 PREFIX: Final = TokenKind.SIMULATION.value
 TOKEN_SIZE_BYTES_MAX: Final = 64 * 1024
@@ -390,7 +390,7 @@ def _is_recording(token: Any) -> bool:
 def _repeated(
     token: Recording | str | os.PathLike[str], protocol: Any, check: Any, always: Any, others: Mapping[str, Any] | None
 ) -> RecordingReplay:
-    from gostore.explore.replay.recording import replay_recording
+    from gostore.explore.replay.recording_replay import replay_recording
     from gostore.play.request_discovery import infer_check
 
     recording = as_recording(token)

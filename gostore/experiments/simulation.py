@@ -12,8 +12,8 @@ from typing import Any, Final, Self
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
+from gostore.experiments.mixed_workload import Workload
 from gostore.experiments.run_checks import converge, coverage, judge
-from gostore.experiments.workload import Workload
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate
 from gostore.sim.errors import BreakpointReached, SimulationError

@@ -2,8 +2,9 @@
 
 It tries every interleaving of message deliveries, timers, crashes and message losses within given bounds, and reports
 the shortest counterexample. :mod:`gostore.explore.model.global_state` defines the model,
-:mod:`gostore.explore.search.base` searches its state space, :mod:`gostore.explore.diagnosis.turning_point` diagnoses a
-counterexample, and :mod:`gostore.explore.replay.counterexample` replays it in a simulated cluster.
+:mod:`gostore.explore.search.subsumption_search` searches its state space,
+:mod:`gostore.explore.diagnosis.turning_point` diagnoses a counterexample, and
+:mod:`gostore.explore.replay.counterexample` replays it in a simulated cluster.
 """
 
 from __future__ import annotations

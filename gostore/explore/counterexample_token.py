@@ -22,7 +22,7 @@ from gostore.core.replay_token import TokenKind
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.transitions import Event
-from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import embed_packed, pack, unpack, unpack_embedded

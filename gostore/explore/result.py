@@ -14,7 +14,7 @@ from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, Turning
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.counterexample import CounterexampleReplay, perform
 from gostore.explore.replay.to_schedule import schedule_of
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.lazy_views import load_view
 

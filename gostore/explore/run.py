@@ -24,20 +24,20 @@ from gostore.explore.counterexample_token import (
     shrink_counterexample,
 )
 from gostore.explore.diagnosis.trace_events import JournalContinuation
+from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.monitors import Delivered, LinearizabilityMonitor
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.result import Exploration
-from gostore.explore.search.base import Failure, Invariant, Search, is_externally_visible
 from gostore.explore.search.duplicate_independence import is_duplicate_independent
-from gostore.explore.search.duplicating import DuplicatingSearch
-from gostore.explore.search.exactly_once import ExactlyOnceSearch
+from gostore.explore.search.duplicating_network import DuplicatingSearch
+from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.subsumption_search import Failure, Invariant, Search, is_externally_visible
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup
-from gostore.explore.start_state import history_after
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.status_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
@@ -204,7 +204,7 @@ class _SearchSession:
         """Run the searches for each sequence of random numbers that the nodes may draw, and return the result.
 
         The sequences are a fixed pseudo-random one, and two that start with the lowest and the highest value. If this
-        raises :class:`~gostore.explore.model.user_objects.HiddenStateFound`, the caller tracks more state and calls it
+        raises :class:`~gostore.explore.model.object_states.HiddenStateFound`, the caller tracks more state and calls it
         again.
         """
         self.worlds, self.stopped, self.repeats = 0, "", True

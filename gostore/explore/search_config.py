@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, ConfigError
+from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.monitors import Check, PlannedRequest, make_monitor
+from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
-from gostore.explore.model.user_objects import NODES_MAX, HiddenStateFound
-from gostore.explore.start_state import earlier_requests, summarize_initial_history
 from gostore.protocol import prepare, programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.values import pack, unpack

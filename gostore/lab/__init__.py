@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from gostore.lab.results import CheckResult, Grade
     from gostore.lab.submissions import read_submission
     from gostore.lab.ui.history_editor import bars
-    from gostore.lab.ui.open_lab import OpenLab
+    from gostore.lab.ui.notebook_interface import OpenLab
 
 __all__ = [
     "Check",
@@ -62,7 +62,7 @@ __getattr__, __dir__ = lazy(
     | dict.fromkeys(("CheckResult", "Grade"), "gostore.lab.results")
     | dict.fromkeys(("Lab", "find_labs", "labs_folder", "load_lab"), "gostore.lab.labs")
     | {
-        "OpenLab": "gostore.lab.ui.open_lab",
+        "OpenLab": "gostore.lab.ui.notebook_interface",
         "bars": "gostore.lab.ui.history_editor",
         "grade": "gostore.lab.grading.grader",
         "prove": "gostore.lab.proof",
@@ -74,7 +74,7 @@ __getattr__, __dir__ = lazy(
 def lab(name: str, folder: str | None = None) -> OpenLab:
     """Open a lab by its number or name. ``folder`` is the directory of labs, if it is not found automatically."""
     from gostore.lab.labs import find_lab
-    from gostore.lab.ui.open_lab import OpenLab
+    from gostore.lab.ui.notebook_interface import OpenLab
 
     return OpenLab(find_lab(folder, name))
 

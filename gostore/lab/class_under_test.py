@@ -416,7 +416,7 @@ def _pin_to_one_cpu(students: Mapping[Any, SandboxProcess]) -> contextlib.Abstra
 
 def _replay_in_simulation(cluster: Any, program: Any) -> list[Any]:
     """Replay a real run in the simulator, for its diagram and game. Return ``[cluster]``, or ``[]`` if that fails."""
-    from gostore.explore.replay.recording import replay_recording
+    from gostore.explore.replay.recording_replay import replay_recording
 
     try:
         return [replay_recording(cluster.recording_sync(), program).cluster]

@@ -19,8 +19,8 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.checks import Check
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.grading.grader import run_check
+from gostore.lab.known_bugs import solutions_of
 from gostore.lab.labs import Lab
-from gostore.lab.mistakes import solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source
 

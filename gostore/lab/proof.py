@@ -9,8 +9,8 @@ from typing import Final
 from gostore.core.errors import BadRequest
 from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
+from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import Lab
-from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
 from gostore.lab.results import Grade
 from gostore.lab.submissions import Submission
 

@@ -18,8 +18,8 @@ from xml.etree import ElementTree
 from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.glossary import pointer
 from gostore.lab.grading.grader import grade, zero_grade
+from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
-from gostore.lab.mistakes import equal_solution
 from gostore.lab.results import CheckResult, Grade
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.process_pool import LostJob, Pool

@@ -20,9 +20,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
+from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
-from gostore.core.text_encoding import encoding_of
 from gostore.usercode.capture.from_text import Cell, source_in_text
 
 SIZE_BYTES_MAX: Final = 32 << 20

@@ -29,13 +29,13 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, 
 from gostore.env import resolve
 from gostore.launch.cleanup import ClusterResources
 from gostore.launch.cluster_dir import FILES, RECORD, ClusterDirectory, members_in
-from gostore.launch.copied_cluster import choose_secret
+from gostore.launch.copy_rekeying import choose_secret
 from gostore.launch.faults import ProcessFaults
 from gostore.launch.zygote_client import ZygoteClient, tail
 from gostore.recovery.copy_detection import read_anchor_identity
 from gostore.recovery.removed_marker import has_left
 from gostore.testbed import Cluster, Testbed
-from gostore.testbed.policies import checked_policies
+from gostore.testbed.policy_validation import checked_policies
 from gostore.testbed.transport_faults import send_link_faults
 
 NODES_DEFAULT: Final = 5

@@ -36,7 +36,7 @@ from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.values import embed_packed, unpack
 from gostore.recordings.input_log import FOLDER, FileInputLog
 from gostore.recordings.recorder import RecordingProtocol
-from gostore.services.admin.control import ControlService
+from gostore.services.admin.testbed_operations import ControlService
 from gostore.usercode.runtime.resource_limits import CALLBACK_CPU_S, data_bytes, node_bytes_max
 from gostore.usercode.runtime.virtual_time import Clock
 

@@ -15,9 +15,9 @@ from gostore.core.errors import BadRequest
 from gostore.explore.counterexample_token import Token, Walk, encode_steps, hash_of, shrink_counterexample, text_of
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Event, Outcome
-from gostore.explore.model.user_objects import HiddenStateFound
-from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import unpack

@@ -11,10 +11,10 @@ from gostore.check.history import History, Operation
 from gostore.check.request_mapping import MODEL
 from gostore.core.events import Event
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.inherited_history import history_before
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.monitors import Delivered
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.start_state import history_before
 from gostore.play.game import Game, Position
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.values import short, unpack

@@ -16,9 +16,9 @@ from gostore.core.events import Event
 from gostore.explore import explore
 from gostore.explore.counterexample_token import Token
 from gostore.explore.model.global_state import Budget
-from gostore.explore.replay.recording import RecordingReplay, replay_recording
+from gostore.explore.replay.recording_replay import RecordingReplay, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option

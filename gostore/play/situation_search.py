@@ -10,7 +10,7 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, Step
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.play.game import Game, GameTokenStep
 from gostore.play.game_events import GameJournal

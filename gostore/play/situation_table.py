@@ -17,7 +17,7 @@ import traitlets
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.explore.model.global_state import Budget
 from gostore.explore.run import normalize_checks
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup
 from gostore.play.from_run import asks_of_run
 from gostore.play.player import Player, make_player

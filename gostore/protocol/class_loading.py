@@ -13,7 +13,7 @@ from typing import Any, Protocol, TypedDict, Unpack
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.callbacks import CALLBACKS, misspelled
+from gostore.protocol.callback_names import CALLBACKS, misspelled
 from gostore.protocol.node import Core
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure

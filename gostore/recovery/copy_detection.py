@@ -16,7 +16,7 @@ rolled back.
 A node refuses to start from a copy of its directory (:func:`refuse_copy`). The original may be running under the same
 name, or may have cast votes and acknowledged writes that the copy lacks. The same applies to a restored backup.
 
-The directory of a whole cluster may be copied: see :mod:`gostore.launch.copied_cluster`.
+The directory of a whole cluster may be copied: see :mod:`gostore.launch.copy_rekeying`.
 """
 
 from __future__ import annotations

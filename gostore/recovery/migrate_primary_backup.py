@@ -31,8 +31,8 @@ import msgpack
 from gostore.cluster import replica_of
 from gostore.config import StorageConfig
 from gostore.consensus.configuration import NOBODY, Configuration
-from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, NOOP, ORIGIN, LogEntry, Point
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import HardState
 from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.errors import ConfigError, Corrupt, NotSupported

@@ -35,8 +35,8 @@ from typing import Final
 from gostore.cluster import NodeState, RingCache, View, node_of, replica_of
 from gostore.config import StorageConfig
 from gostore.consensus.configuration import NOBODY, Configuration
-from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, CONFIGURATION, ORIGIN, LogEntry, Point
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import HardState
 from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.errors import BadRequest, ConfigError, NotSupported

@@ -81,7 +81,7 @@ def simulate(
 
     Raises :class:`~gostore.core.errors.ConfigError` and :class:`~gostore.core.errors.PolicyError`.
     """
-    from gostore.usercode.runtime.import_guard import refuse_cluster
+    from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 
     refuse_cluster()
     from gostore.config import refuse_misspelled
@@ -121,7 +121,7 @@ def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type]
     from gostore.core.errors import PolicyError
     from gostore.services.user.decorators import as_policies
     from gostore.services.user.service import import_service_class
-    from gostore.testbed.policies import checked_policy
+    from gostore.testbed.policy_validation import checked_policy
 
     imported: list[str] = []
     for name in names:

@@ -25,13 +25,13 @@ from gostore.core.events import Event
 from gostore.node import Node
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_runner import SimRunner
-from gostore.sim.cluster_copy import ClusterCopies
-from gostore.sim.disk_loss import can_spare
+from gostore.sim.cloned_cluster_fault import ClusterCopies
+from gostore.sim.disk_loss_safety import can_spare
 from gostore.sim.faults import SimFaults
 from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
-from gostore.testbed.policies import checked_policies
+from gostore.testbed.policy_validation import checked_policies
 from gostore.usercode.runtime.error_reports import note_failure
 
 NODES_DEFAULT: Final = 5

@@ -18,7 +18,7 @@ from copy import copy
 from hashlib import blake2b
 from typing import Any
 
-from gostore.comm.packets import PACKET_HEADER_SIZE_BYTES, Codec
+from gostore.comm.packet_encryption import PACKET_HEADER_SIZE_BYTES, Codec
 from gostore.comm.wire import REQUEST, TAG_SIZE_BYTES, Frame, Identity, Packet, ProtocolError
 
 

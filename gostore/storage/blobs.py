@@ -19,7 +19,7 @@ from xxhash import xxh3_64_intdigest
 
 from gostore.core.errors import BadRequest, Corrupt, NotFound, Unavailable
 from gostore.env import Env
-from gostore.storage.disk_errors import FULL, advise_after_disk_error
+from gostore.storage.disk_failure_advice import FULL, advise_after_disk_error
 
 # Maximum number of blobs that are written concurrently; further puts wait in FIFO order. This bounds the number of open
 # files. Far fewer writes are enough to saturate a disk.

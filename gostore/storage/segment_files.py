@@ -6,8 +6,8 @@ import re
 from typing import Final
 
 from gostore.core.env_interfaces import Disk, File
-from gostore.storage import segments
-from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord, SegmentHeader
+from gostore.storage import wal_format
+from gostore.storage.wal_format import RECORD_SIZE_BYTES, RawRecord, SegmentHeader
 
 # Maximum number of segment files kept open, including the newest segment.
 HANDLES_MAX: Final = 8
@@ -59,12 +59,12 @@ class SegmentFiles:
         earlier entries) are durable. Raises ``OSError``.
         """
         temporary = f"{self._directory}/{_TEMPORARY}"
-        start = segments.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)
+        start = wal_format.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)
         head = SegmentHeader(number, mark, start)
-        parts: list[bytes | memoryview] = [segments.encode_head(head)]
-        offset = segments.HEAD_SIZE_BYTES
+        parts: list[bytes | memoryview] = [wal_format.encode_head(head)]
+        offset = wal_format.HEAD_SIZE_BYTES
         for record in outlines:
-            parts += (segments.record_header(mark, offset, 0, record), record.payload)
+            parts += (wal_format.record_header(mark, offset, 0, record), record.payload)
             offset += RECORD_SIZE_BYTES + len(record.payload)
         file = self._disk.open(temporary, create=True)
         try:

@@ -8,7 +8,7 @@ Theory of operation
 batch, syncs the file, wakes the callers whose records were in the batch, and takes the next batch. Records appended
 during a sync share the next one (group commit; DeWitt et al., "Implementation Techniques for Main Memory Database
 Systems", SIGMOD 1984). At most one batch is therefore unsynced, and every record can store how much of the file before
-it was durable, which recovery needs (see :mod:`gostore.storage.segments`).
+it was durable, which recovery needs (see :mod:`gostore.storage.wal_format`).
 
 A failed write or sync is fatal, because the kernel may have dropped the dirty pages and report the next sync as
 successful (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). Nothing is retried: all waiters
@@ -42,10 +42,10 @@ from gostore.config import KIB, MIB, StorageConfig
 from gostore.core.env_interfaces import File
 from gostore.core.errors import Corrupt, NotFound, TooLarge, Unavailable
 from gostore.env import Env, resolve
-from gostore.storage import segments
-from gostore.storage.disk_errors import advise_after_disk_error
+from gostore.storage import wal_format
+from gostore.storage.disk_failure_advice import advise_after_disk_error
 from gostore.storage.segment_files import SegmentFiles
-from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord, Scan, SegmentHeader
+from gostore.storage.wal_format import RECORD_SIZE_BYTES, RawRecord, Scan, SegmentHeader
 from gostore.storage.wal_index import BUFFERED, GroupIndex, LogIndex, decode_location, encode_location
 
 # Maximum number of bytes appended but not yet written. A higher value absorbs longer bursts while the disk stalls; a
@@ -171,7 +171,7 @@ class Wal:
             await asyncio.sleep(0)  # let other tasks run
         if (missing := self._index.missing()) is not None:
             why = f"or an earlier segment is missing: entry {missing[1]} of group {missing[0]} was not found"
-            raise segments.corrupt_log_error(self._files.name(numbers[0]), 0, why)
+            raise wal_format.corrupt_log_error(self._files.name(numbers[0]), 0, why)
         if numbers:
             await self._end_tail()
         else:
@@ -186,23 +186,23 @@ class Wal:
     async def _replay(self, number: int, *, last: bool) -> None:
         name, oldest = self._files.name(number), not self._segments
         if not oldest and number - 1 not in self._segments:
-            raise segments.corrupt_log_error(self._files.name(number - 1), 0, "as it is missing")
+            raise wal_format.corrupt_log_error(self._files.name(number - 1), 0, "as it is missing")
         file = self._files.open(number)
         if last:
             # If the node was killed, its unsynced records are valid but must be synced first. Records of a failed sync
             # look the same in the page cache yet will never reach the disk, so drop the cache.
             await file.sync()
             file.drop_cache()
-        head = segments.decode_head(name, file.read(0, segments.HEAD_SIZE_BYTES))
+        head = wal_format.decode_head(name, file.read(0, wal_format.HEAD_SIZE_BYTES))
         if head.number != number:
-            raise segments.corrupt_log_error(name, 0, f"it is segment {head.number} under another name")
+            raise wal_format.corrupt_log_error(name, 0, f"it is segment {head.number} under another name")
         scan = Scan(name, head, file.read, file.size(), last=last)
         replay = self._index.replay
         for offset, record in scan:
             try:
                 replay(record, encode_location(number, offset), oldest=oldest)
             except ValueError as error:
-                raise segments.corrupt_log_error(
+                raise wal_format.corrupt_log_error(
                     name, offset, f"the record is inconsistent with earlier records: {error}"
                 ) from None
         self._segments[number] = _Segment(name, head, scan.end)
@@ -246,7 +246,7 @@ class Wal:
         append, buffer = self._index.append, self._buffer
         for term, kind, payload in entries:
             append(group, term, index, len(payload), location)
-            buffer.append(RawRecord(segments.ENTRY, group, term, index, kind, payload))
+            buffer.append(RawRecord(wal_format.ENTRY, group, term, index, kind, payload))
             index += 1
             location += 1
         self._buffer_size += size
@@ -262,7 +262,7 @@ class Wal:
         if index < entries.first:
             raise ValueError(f"group {group} begins at {entries.first}: it cannot be truncated at an earlier index")
         self._check_room(0)
-        self._push(RawRecord(segments.SUFFIX, group, 0, index, 0, b""))
+        self._push(RawRecord(wal_format.SUFFIX, group, 0, index, 0, b""))
         self._index.drop_suffix(group, index)
         self._garbage.set()
 
@@ -277,7 +277,7 @@ class Wal:
         if entries is not None and index <= entries.first:
             return
         self._check_room(0)
-        self._push(RawRecord(segments.PREFIX, group, 0, index, 0, b""))
+        self._push(RawRecord(wal_format.PREFIX, group, 0, index, 0, b""))
         self._index.drop_prefix(group, index)
         self._garbage.set()
 
@@ -410,7 +410,7 @@ class Wal:
         begin = offset = segment.size
         unwritten, mark, synced = offset, segment.head.mark, self._synced_size
         for record in self._buffer:
-            parts += (segments.record_header(mark, offset, synced, record), record.payload)
+            parts += (wal_format.record_header(mark, offset, synced, record), record.payload)
             offset += RECORD_SIZE_BYTES + len(record.payload)
             if offset - unwritten >= _WRITE_SIZE_BYTES:
                 written.append(b"".join(parts))
@@ -445,8 +445,8 @@ class Wal:
         segment = self._current
         if self._noted or self._synced_size != segment.size:
             return
-        note = RawRecord(segments.SYNCED, 0, 0, 0, 0, b"")
-        header = segments.record_header(segment.head.mark, segment.size, segment.size, note)
+        note = RawRecord(wal_format.SYNCED, 0, 0, 0, 0, b"")
+        header = wal_format.record_header(segment.head.mark, segment.size, segment.size, note)
         await self._current_file().write([header], sync=False)
         segment.size += RECORD_SIZE_BYTES
         self._noted = True
@@ -497,7 +497,7 @@ class Wal:
         """
         index = self.first_index(group) if start is None else start
         number, base, block = 0, 0, memoryview(b"")
-        record_at, groups = segments.record_at, self._index.groups
+        record_at, groups = wal_format.record_at, self._index.groups
         while (entries := groups.get(group)) is not None and index < entries.next:
             index = max(index, entries.first)
             location = entries.location(index)
@@ -547,19 +547,19 @@ class Wal:
         return Record(group, term, index, kind, bytes(payload))
 
     def _decode(self, number: int, offset: int, data: bytes | memoryview) -> Record:
-        record = segments.record_at(self._segments[number].head, offset, data)
+        record = wal_format.record_at(self._segments[number].head, offset, data)
         if record is None:
             raise self._unreadable(number, offset)
         return Record(record.group, record.term, record.index, record.kind, bytes(record.payload))
 
     def _unreadable(self, number: int, offset: int) -> Corrupt:
-        return segments.corrupt_log_error(self._segments[number].name, offset, "in a record that was valid earlier")
+        return wal_format.corrupt_log_error(self._segments[number].name, offset, "in a record that was valid earlier")
 
     def _read(self, number: int, offset: int, size: int) -> bytes:
         try:
             return self._files.open(number).read(offset, size)
         except OSError as error:
-            raise segments.corrupt_log_error(
+            raise wal_format.corrupt_log_error(
                 self._files.name(number), offset, f"it cannot be read: {error.strerror}"
             ) from error
 
@@ -613,7 +613,7 @@ class Wal:
                     await self.sync()
                     moved = 0
                 if self._index.holds(record, encode_location(number, offset)):
-                    copy = record._replace(type=segments.COPY, payload=bytes(record.payload))
+                    copy = record._replace(type=wal_format.COPY, payload=bytes(record.payload))
                     self._index.relocate(copy, BUFFERED | (self._written + len(self._buffer)))
                     self._push(copy)
                     moved += size

@@ -12,8 +12,8 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Final
 
-from gostore.storage import segments
-from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord
+from gostore.storage import wal_format
+from gostore.storage.wal_format import RECORD_SIZE_BYTES, RawRecord
 
 # A location is `segment number << 32 | offset`. If its highest bit is set, the other bits are instead the sequence
 # number of a record in the write buffer.
@@ -28,7 +28,7 @@ MISSING: Final = (1 << 64) - 1
 _DROPPED_MAX: Final = 1024
 
 _PAIR: Final = struct.Struct("<QQ")
-_ENTRIES: Final = (segments.ENTRY, segments.COPY)
+_ENTRIES: Final = (wal_format.ENTRY, wal_format.COPY)
 
 
 def encode_location(segment: int, offset: int) -> int:
@@ -239,20 +239,20 @@ class LogIndex:
         Raises ``ValueError`` if the record is inconsistent with the preceding ones.
         """
         type_, group, term, index, _, payload = record
-        if type_ == segments.ENTRY:
+        if type_ == wal_format.ENTRY:
             self.append(group, term, index, len(payload), location)
-        elif type_ == segments.PREFIX:
+        elif type_ == wal_format.PREFIX:
             self.drop_prefix(group, index)
-        elif type_ == segments.OUTLINE:
+        elif type_ == wal_format.OUTLINE:
             self._outline(record, oldest=oldest)
-        elif type_ in (segments.SUFFIX, segments.COPY):
+        elif type_ in (wal_format.SUFFIX, wal_format.COPY):
             if self.find(group, index) is None:
                 raise ValueError(f"there is no entry {index} in group {group}")
-            if type_ == segments.SUFFIX:
+            if type_ == wal_format.SUFFIX:
                 self.drop_suffix(group, index)
             else:
                 self.relocate(record, location)
-        elif type_ != segments.SYNCED:
+        elif type_ != wal_format.SYNCED:
             raise ValueError(f"there is no record type {type_}")
 
     def outlines(self) -> list[RawRecord]:
@@ -261,7 +261,7 @@ class LogIndex:
         These records let recovery read a new segment without the earlier ones.
         """
         return [
-            RawRecord(segments.OUTLINE, group, 0, entries.first, 0, entries.outline())
+            RawRecord(wal_format.OUTLINE, group, 0, entries.first, 0, entries.outline())
             for group, entries in sorted(self.groups.items())
         ]
 

@@ -79,8 +79,8 @@ class Client(StoreClient):
         return self.cluster.faults
 
     async def snapshot(self) -> dict[str, Any]:
-        """Return the cluster's current status as JSON-serializable values. :mod:`gostore.viz.cluster.graph` has the
-        schema.
+        """Return the cluster's current status as JSON-serializable values. :mod:`gostore.viz.cluster.networkx_graph`
+        has the schema.
         """
         return await (await self.attach()).snapshot()
 

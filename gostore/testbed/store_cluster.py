@@ -14,7 +14,7 @@ from gostore.client.files import FsHandle
 from gostore.client.nodes import ProcessState
 from gostore.client.objects import DbHandle
 from gostore.client.status import wait_conditions
-from gostore.client.status.latest_view import MemberReports, newest_reporter
+from gostore.client.status.membership_reports import MemberReports, newest_reporter
 from gostore.client.status.raft_groups import merged_groups
 from gostore.client.status.snapshot import NodeFacts, snapshot
 from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
@@ -29,8 +29,8 @@ from gostore.usercode.runtime.error_reports import note_failure
 SETTLED_TIMEOUT_S: Final = 120.0
 
 STATES: Final = ("joining", "connecting", "online", "disconnecting", "offline", "leaving", "left")
-"""The membership states of a node. They repeat :class:`gostore.cluster.members.NodeState`, which a client does not
-import.
+"""The membership states of a node. They repeat :class:`gostore.cluster.member_records.NodeState`, which a client does
+not import.
 """
 
 

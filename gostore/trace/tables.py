@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from gostore.core.errors import NotSupported
 from gostore.core.events import KINDS
-from gostore.core.scalar_fields import plain_value
+from gostore.core.value_flattening import plain_value
 from gostore.system.extras import how_to_install
 from gostore.trace.causality import Causality
 

@@ -15,15 +15,15 @@ authoritative. :mod:`gostore.usercode.capture.source_lookup` searches for its so
 cells, including cells that ran under a magic. :mod:`gostore.usercode.capture.source_match` accepts a candidate only if
 it compiles to the bytecode of the live functions, and lists the attributes and defaults that were assigned later.
 :mod:`gostore.usercode.capture.dependencies` gathers the dependencies and repeats those assignments.
-:mod:`gostore.usercode.capture.aliases` preserves aliasing, so that two names for one list still refer to one list. If
-no source matches, the error explains how to define the class.
+:mod:`gostore.usercode.capture.shared_references` preserves aliasing, so that two names for one list still refer to one
+list. If no source matches, the error explains how to define the class.
 
 :mod:`gostore.usercode.capture.from_text` starts from a submitted notebook or file and executes nothing. It selects the
 statements that define the names which the class uses.
 
 *Serialization.* The source is ordinary Python, which every release can run. The user's own modules are appended to it
-as comments (:mod:`gostore.usercode.capture.bundle_modules`, :mod:`gostore.usercode.module_bundle`), together with the
-values that the program has assigned in them (:mod:`gostore.usercode.capture.module_assignments`). Nodes therefore
+as comments (:mod:`gostore.usercode.capture.module_collection`, :mod:`gostore.usercode.module_bundle`), together with
+the values that the program has assigned in them (:mod:`gostore.usercode.capture.module_assignments`). Nodes therefore
 import the modules as the program had them, even if the files have changed since. A function for the workers of a sweep
 is pickled with the source of its classes (:mod:`gostore.usercode.capture.pickled_function`).
 :mod:`gostore.usercode.capture.fingerprint` computes a fingerprint of the code that produced a row of a sweep.

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from gostore.lazy import lazy
 
 if TYPE_CHECKING:
-    from gostore.viz.cluster.graph import graph_of
+    from gostore.viz.cluster.networkx_graph import graph_of
     from gostore.viz.cluster.svg import svg_of
     from gostore.viz.figures import plot
     from gostore.viz.live.widget import ClusterView, GraphView
@@ -24,7 +24,7 @@ __all__ = ["ClusterView", "GraphView", "graph_of", "plot", "predict", "space_tim
 _HOMES = {
     "ClusterView": "gostore.viz.live.widget",
     "GraphView": "gostore.viz.live.widget",
-    "graph_of": "gostore.viz.cluster.graph",
+    "graph_of": "gostore.viz.cluster.networkx_graph",
     "plot": "gostore.viz.figures",
     "predict": "gostore.viz.prediction",
     "space_time": "gostore.viz.spacetime.model",

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 from xml.etree import ElementTree
 
-from gostore.viz.cluster.graph import graph_of
+from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import MIDDLE, RING_PX, svg_of
 from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_of
 from gostore.viz.palette import INK
@@ -34,7 +34,7 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
         from matplotlib.backends.backend_agg import FigureCanvasAgg
         from matplotlib.figure import Figure
 
-        from gostore.viz.axes import NotebookAxes
+        from gostore.viz.savable_axes import NotebookAxes
 
         figure = Figure(figsize=(5, 5), layout="constrained")
         FigureCanvasAgg(figure)

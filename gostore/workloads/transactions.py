@@ -14,8 +14,8 @@ from gostore.check.io.history_lines import HistoryLine, HistoryReadOptions
 from gostore.check.io.list_append import REGISTERS, transactions_history
 from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, check_serializable, cycles
+from gostore.check.txn.reads_from import find_reads_from, known_order, txn_of
 from gostore.check.txn.register_checker import check_registers
-from gostore.check.txn.rw_register import find_reads_from, known_order, txn_of
 from gostore.core.errors import BadRequest
 from gostore.workloads.requests import Kind, Request
 from gostore.workloads.workload import Judgement, Workload

@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from gostore.viz.assets import script, style
-from gostore.viz.cluster.graph import graph_of
+from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.view_model import cluster_picture, ring_of
+from gostore.viz.live.event_downsampling import Gauges, with_traffic
+from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.live.key_markers import key_mark, shown_mark
-from gostore.viz.live.sampling import Gauges, with_traffic
-from gostore.viz.live.ticker import Ticker
 
 HERE = Path(__file__).parent
 

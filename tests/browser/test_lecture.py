@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from gostore.viz.live.ticker import Ticker
+from gostore.viz.live.event_ticker import Ticker
 from tests.support.modules import load
 
 HERE = Path(__file__).parent

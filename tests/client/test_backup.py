@@ -26,8 +26,8 @@ from gostore.core.errors import (
     TooLarge,
 )
 from gostore.core.values import unpack
-from gostore.services.db import backup as pins
 from gostore.services.db import catalogue
+from gostore.services.db import consistent_cut as pins
 from gostore.services.fs.namespace import tree
 from gostore.sim.cluster import SimCluster
 

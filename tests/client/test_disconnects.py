@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 
 from gostore.client.cluster_file import read_record
-from gostore.core.auth import rest_token
+from gostore.core.rest_token import rest_token
 from gostore.testbed import Testbed
 
 pytestmark = pytest.mark.processes

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import strategies as st
 
-from gostore.comm.decoder import StreamDecoder
+from gostore.comm.stream_framing import StreamDecoder
 from gostore.comm.wire import REFUSED, Frame, Identity, ProtocolError
 from gostore.core.address import Address
 

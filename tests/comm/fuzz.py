@@ -14,8 +14,8 @@ import sys
 import atheris
 
 with atheris.instrument_imports(include=["gostore"]):
-    from gostore.comm.decoder import Buffers, StreamDecoder
-    from gostore.comm.packets import Codec
+    from gostore.comm.packet_encryption import Codec
+    from gostore.comm.stream_framing import Buffers, StreamDecoder
     from gostore.comm.wire import Identity, Origin, ProtocolError, length_prefix, parse_frames, unpack
 
 from frames import arrive  # the module beside this script, which imports what was instrumented

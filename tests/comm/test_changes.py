@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from gostore.comm import endpoint
-from gostore.comm.packets import Codec
+from gostore.comm.packet_encryption import Codec
 from gostore.core.errors import Unauthorized
 
 from .conftest import SECRET, Net, Node, Run

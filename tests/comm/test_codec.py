@@ -11,9 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.comm import packets, wire
-from gostore.comm.decoder import Buffers, StreamDecoder
-from gostore.comm.packets import (
+from gostore.comm import packet_encryption, wire
+from gostore.comm.packet_encryption import (
     AES_256_GCM,
     CHACHA20_POLY1305,
     IN_PARTS_FROM_BYTES,
@@ -25,6 +24,7 @@ from gostore.comm.packets import (
     ReplayWindow,
     make_salt,
 )
+from gostore.comm.stream_framing import Buffers, StreamDecoder
 from gostore.comm.wire import CAST, POKE, REASONS, REQUEST, Frame, Identity, Origin, Packet, length_prefix
 from gostore.core.address import Address
 from tests.support.modules import load
@@ -41,7 +41,7 @@ def in_a_tab() -> type[Codec]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("gostore.system.browser.IN_TAB", True)
         patch.setitem(sys.modules, "cryptography", None)
-        return cast(type[Codec], load(Path(packets.__file__)).Codec)
+        return cast(type[Codec], load(Path(packet_encryption.__file__)).Codec)
 
 
 UNENCRYPTED = in_a_tab()("test", SECRET, b"c" * 16)
@@ -200,7 +200,7 @@ def test_a_key_belongs_to_one_start() -> None:
 
 
 def test_forged_packets_push_out_no_key(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(packets, "KEYS_CACHED_MAX", 2)
+    monkeypatch.setattr(packet_encryption, "KEYS_CACHED_MAX", 2)
     codec = Codec("test", SECRET, b"d" * 16)
     good = seal(CODEC, [])
     codec.open(good)
@@ -265,7 +265,7 @@ def test_the_shortest_packet_there_is(codec: Codec) -> None:
 @pytest.mark.parametrize("sizes", [(255, 24), (0, 255), (200, 200)])
 def test_names_that_reach_behind_the_frames_are_malformed(sizes: tuple[int, int]) -> None:
     """Only one who knows the secret can send this."""
-    address = packets._ADDRESS.pack(9, 3, *sizes) + b"n2" + SENDER.encoded
+    address = packet_encryption._ADDRESS.pack(9, 3, *sizes) + b"n2" + SENDER.encoded
     for plain in (address, b"", address[:13]):
         nonce = bytes(12)
         packet = CODEC._heads[0] + nonce + CODEC._keys[0].encrypt(nonce, plain, None)
@@ -273,7 +273,7 @@ def test_names_that_reach_behind_the_frames_are_malformed(sizes: tuple[int, int]
 
 
 def test_identities_are_parsed_once_and_their_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(packets, "IDENTITIES_CACHED_MAX", 4)
+    monkeypatch.setattr(packet_encryption, "IDENTITIES_CACHED_MAX", 4)
     codec = Codec("test", SECRET, bytes(16))
 
     def opened(incarnation: int) -> Identity:

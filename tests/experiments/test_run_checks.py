@@ -7,6 +7,7 @@ from typing import Any
 
 from gostore.check import Outcome, Serializable, check_serializable
 from gostore.core.events import Event
+from gostore.experiments.mixed_workload import Attempt, Workload
 from gostore.experiments.run_checks import (
     DECLARED_S,
     _counters,
@@ -15,7 +16,6 @@ from gostore.experiments.run_checks import (
     find_false_offline_declarations,
     published_defects,
 )
-from gostore.experiments.workload import Attempt, Workload
 from gostore.faults import Step
 
 

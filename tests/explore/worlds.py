@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from gostore.explore.search.base import NODE_BITS
-from gostore.explore.search.exactly_once import ExactlyOnceSearch
+from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.subsumption_search import NODE_BITS
 
 
 def reached(search):

@@ -43,11 +43,11 @@ from gostore.client.backup_file import Reader
 from gostore.client.cluster_file import read_record
 from gostore.cluster import RingCache, View
 from gostore.comm.endpoint import Endpoint
-from gostore.comm.packets import Codec
+from gostore.comm.packet_encryption import Codec
 from gostore.comm.wire import ProtocolError
 from gostore.config import CommConfig
-from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import CONFIGURATION, NOOP, ORIGIN, LogEntry, Point
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import HardState
 from gostore.core.errors import ConfigError, GoStoreError, NotSupported
 from gostore.core.values import unpack

@@ -21,12 +21,12 @@ from typing import Any
 import gostore as gs
 from gostore.client.backup_file import Writer
 from gostore.cluster import RingSpec, View
-from gostore.cluster.members import Member, NodeState
+from gostore.cluster.member_records import Member, NodeState
 from gostore.comm.wire import pack
 from gostore.config import StorageConfig
 from gostore.consensus.configuration import Configuration
-from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, Point
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import HardState
 from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.address import Address

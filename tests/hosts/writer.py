@@ -61,7 +61,7 @@ def rest(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable[[i
 
     As with the library, its patience doubles when all three were silent: they are slow then, and not dead.
     """
-    from gostore.core.auth import rest_token
+    from gostore.core.rest_token import rest_token
 
     headers = {"Authorization": f"Bearer {rest_token(secret, '')}"}
     hosts = [address.rpartition(":")[0] for address in addresses.split(",")]

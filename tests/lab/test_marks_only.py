@@ -12,7 +12,7 @@ from gostore.lab import grade, labs_folder, load_lab
 from gostore.lab.checks import Check
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
-from gostore.lab.ui.open_lab import OpenLab
+from gostore.lab.ui.notebook_interface import OpenLab
 
 LAB = load_lab(labs_folder(), "07")
 SOURCE = LAB.reference.read_text(encoding="utf-8")

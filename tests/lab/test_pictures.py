@@ -12,7 +12,7 @@ from gostore.lab.checks import Wrong
 from gostore.lab.grading.grader import grade
 from gostore.lab.labs import Lab, find_labs, labs_folder
 from gostore.lab.proof import Mistake, mistakes_of
-from gostore.lab.ui.open_lab import OpenLab
+from gostore.lab.ui.notebook_interface import OpenLab
 from gostore.trace import Causality
 from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.spacetime.violation import events_of

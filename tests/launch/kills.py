@@ -28,8 +28,8 @@ from pathlib import Path
 import gostore as gs
 from gostore.check import Outcome
 from gostore.core.events import Event
+from gostore.experiments.mixed_workload import Workload
 from gostore.experiments.run_checks import judge_clients, published_defects
-from gostore.experiments.workload import Workload
 
 NODES = 5
 ROUNDS_A_CLUSTER = 20

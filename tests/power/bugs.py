@@ -31,20 +31,20 @@ from schedules import (
 
 from gostore import node
 from gostore.client.remote_keyvalue import RemoteKeyValue
-from gostore.comm import calls, outbox
+from gostore.comm import calls, send_path
 from gostore.consensus import configuration
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.group import Group
-from gostore.consensus.journal import BEGIN, ReplicaJournal
 from gostore.consensus.leader import Leadership
 from gostore.consensus.log import RaftLog
 from gostore.consensus.messages import Point
 from gostore.consensus.outbox import Outbox
+from gostore.consensus.persistent_state import BEGIN, ReplicaJournal
 from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.transaction import Transaction
-from gostore.experiments import simulation, workload
+from gostore.experiments import mixed_workload, simulation
 from gostore.services.db import coordinator, mvcc, state_machine, transaction_validation
 from gostore.services.db import service as db_service
 from gostore.services.fs.content import chunks
@@ -54,7 +54,7 @@ from gostore.services.fs.namespace import tree
 from gostore.services.membership import join
 from gostore.services.membership import service as cls_service
 from gostore.services.membership.node_state import MASTERS_GROUP
-from gostore.storage import blobs, segments, wal
+from gostore.storage import blobs, wal, wal_format
 
 
 @dataclass(frozen=True)
@@ -120,7 +120,7 @@ def short_settling() -> AbstractContextManager[Any]:
 
 def in_a_hurry() -> AbstractContextManager[Any]:
     """Clients hardly pause, and think long between the reads and the writes of a transaction, so that more overlap."""
-    return patch.multiple(workload, PAUSE_S=(0.0, 0.05), THINK_S=(0.05, 0.3))
+    return patch.multiple(mixed_workload, PAUSE_S=(0.0, 0.05), THINK_S=(0.05, 0.3))
 
 
 # storage
@@ -147,7 +147,7 @@ def torn_tail_stays() -> Any:
 
 @bug("storage.segments", "checksums are not compared, so a torn record passes for a whole one", blackout)
 def checksum_ignored() -> Any:
-    return patch.object(segments, "crc32", lambda *_: 0)
+    return patch.object(wal_format, "crc32", lambda *_: 0)
 
 
 @bug("storage.wal", "a sync that failed is tried again, and the second one says that all is well", failing_disk)
@@ -208,7 +208,7 @@ def duplicates_run() -> Any:
         return verdict
 
     # Between hosts, clients are answered on streams, which repeat nothing. On one machine datagrams carry requests.
-    return [patch.object(calls.Callee, "request", request), patch.object(outbox, "LOOPBACK", Everywhere())]
+    return [patch.object(calls.Callee, "request", request), patch.object(send_path, "LOOPBACK", Everywhere())]
 
 
 class Everywhere:

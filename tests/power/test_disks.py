@@ -21,7 +21,7 @@ from gostore.experiments.simulation import run_seed
 from gostore.services.membership import persistence
 from gostore.services.membership import service as cls_service
 from gostore.services.membership.first_start import FirstStartResult
-from gostore.sim import SimCluster, cluster_copy, simulate
+from gostore.sim import SimCluster, cloned_cluster_fault, simulate
 
 KEYS = [f"k{number}" for number in range(6)]
 
@@ -145,7 +145,7 @@ def an_empty_disk_founds_a_cluster() -> Any:
 
 
 def a_copy_keeps_the_secret() -> Any:
-    return patch.object(cluster_copy, "secret_of_copy", lambda secret: secret)
+    return patch.object(cloned_cluster_fault, "secret_of_copy", lambda secret: secret)
 
 
 def clusters_of_one_name_ask_each_other() -> Any:

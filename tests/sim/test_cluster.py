@@ -10,8 +10,8 @@ import weakref
 import aiohttp
 import pytest
 
-from gostore.core.auth import rest_token
 from gostore.core.errors import BadRequest, ConfigError, NotFound, PolicyError, Timeout, Unavailable
+from gostore.core.rest_token import rest_token
 from gostore.sim import simulate
 from gostore.sim.errors import DeterminismError
 

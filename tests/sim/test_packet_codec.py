@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.comm.packets import IN_PARTS_FROM_BYTES, Codec
+from gostore.comm.packet_encryption import IN_PARTS_FROM_BYTES, Codec
 from gostore.comm.wire import CAST, REQUEST, Frame, Identity, Packet, ProtocolError
 from gostore.core.address import Address
 from gostore.experiments.simulation import run_seed

@@ -9,7 +9,7 @@ import pytest
 
 from gostore.config import KIB, StorageConfig
 from gostore.core.errors import Corrupt, NotFound, NotSupported, TooLarge, Unavailable
-from gostore.storage import Record, Wal, segment_files, segments, wal
+from gostore.storage import Record, Wal, segment_files, wal, wal_format
 
 BIG = StorageConfig()
 
@@ -417,9 +417,9 @@ def test_damage_after_the_opening_is_noticed_by_who_reads(kit: Any) -> None:
     async def main() -> None:
         disk = await two_segments(kit)
         async with kit.wal(disk) as log:
-            size = segments.HEAD_SIZE_BYTES + segments.RECORD_SIZE_BYTES
+            size = wal_format.HEAD_SIZE_BYTES + wal_format.RECORD_SIZE_BYTES
             disk.corrupt("wal/0000000001.wal", size + 5)
-            with pytest.raises(Corrupt, match=f"wal/0000000001.wal is damaged at offset {segments.HEAD_SIZE_BYTES}"):
+            with pytest.raises(Corrupt, match=f"wal/0000000001.wal is damaged at offset {wal_format.HEAD_SIZE_BYTES}"):
                 log.entry(1, 1)
             with pytest.raises(Corrupt):
                 next(log.records(1))

@@ -21,7 +21,7 @@ from hypothesis.stateful import (
 
 from gostore.core.errors import Corrupt, NotSupported, Unavailable
 from gostore.storage import Wal
-from gostore.storage.segments import RECORD_SIZE_BYTES, decode_head
+from gostore.storage.wal_format import RECORD_SIZE_BYTES, decode_head
 
 
 class Driver:

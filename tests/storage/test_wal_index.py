@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.storage import segments
+from gostore.storage import wal_format
 from gostore.storage import wal_index as index_module
-from gostore.storage.segments import RECORD_SIZE_BYTES, RawRecord
+from gostore.storage.wal_format import RECORD_SIZE_BYTES, RawRecord
 from gostore.storage.wal_index import BUFFERED, MISSING, GroupIndex, LogIndex, decode_location, encode_location
 
 steps = st.lists(
@@ -84,9 +84,9 @@ def test_live_bytes_follow_the_entries() -> None:
     for index in range(1, 6):
         log.append(7, 1, index, 10, encode_location(1, index * 100))
     assert log.live == {1: 5 * size}
-    log.relocate(record(segments.COPY, 2, b"0123456789"), encode_location(2, 0))
+    log.relocate(record(wal_format.COPY, 2, b"0123456789"), encode_location(2, 0))
     assert log.live == {1: 4 * size, 2: size}
-    log.relocate(record(segments.COPY, 3, b"0123456789"), BUFFERED | 1)
+    log.relocate(record(wal_format.COPY, 3, b"0123456789"), BUFFERED | 1)
     assert log.live == {1: 3 * size, 2: size}
     log.drop_prefix(7, 3)
     assert log.live == {1: 2 * size, 2: 0}
@@ -97,25 +97,25 @@ def test_live_bytes_follow_the_entries() -> None:
 @pytest.mark.parametrize(
     "bad",
     [
-        record(segments.ENTRY, 5),
-        record(segments.ENTRY, 2),
-        record(segments.SUFFIX, 4),
-        record(segments.COPY, 9),
-        record(segments.OUTLINE, 1, GroupIndex(1).outline()),
+        record(wal_format.ENTRY, 5),
+        record(wal_format.ENTRY, 2),
+        record(wal_format.SUFFIX, 4),
+        record(wal_format.COPY, 9),
+        record(wal_format.OUTLINE, 1, GroupIndex(1).outline()),
         record(99, 1),
     ],
 )
 def test_a_record_that_does_not_follow_is_refused(bad: RawRecord) -> None:
     log = LogIndex()
     for index in range(1, 4):
-        log.replay(record(segments.ENTRY, index), encode_location(1, index), oldest=True)
+        log.replay(record(wal_format.ENTRY, index), encode_location(1, index), oldest=True)
     with pytest.raises(ValueError):
         log.replay(bad, encode_location(1, 9), oldest=True)
 
 
 def test_a_group_without_its_outline_is_refused() -> None:
     with pytest.raises(ValueError):
-        LogIndex().replay(record(segments.OUTLINE, 1, GroupIndex(1).outline()), encode_location(2, 9), oldest=False)
+        LogIndex().replay(record(wal_format.OUTLINE, 1, GroupIndex(1).outline()), encode_location(2, 9), oldest=False)
 
 
 GROUPS = (1, 7, 300)
@@ -146,20 +146,20 @@ class Plain:
         if what == "append" or not entries:
             term = 500 + number // 9
             entries.append((term, location, length))
-            self.replay(segments.ENTRY, group, term, first + len(entries) - 1, payload, location)
+            self.replay(wal_format.ENTRY, group, term, first + len(entries) - 1, payload, location)
         elif what in ("copy", "buffer"):
             term = entries[place][0]
             location = location if what == "copy" else BUFFERED | number
             entries[place] = (term, location, length)
-            self.replay(segments.COPY, group, term, first + place, payload, location)
+            self.replay(wal_format.COPY, group, term, first + place, payload, location)
         elif what == "suffix":
             del entries[place:]
-            self.replay(segments.SUFFIX, group, 0, first + place, b"", location)
+            self.replay(wal_format.SUFFIX, group, 0, first + place, b"", location)
         else:
             place = len(entries) + 3 if what == "beyond" else place + 1
             del entries[:place]
             self.groups[group] = (first + place, entries)
-            self.replay(segments.PREFIX, group, 0, first + place, b"", location)
+            self.replay(wal_format.PREFIX, group, 0, first + place, b"", location)
 
     def replay(self, type_: int, group: int, term: int, index: int, payload: bytes, location: int) -> None:
         self.log.replay(RawRecord(type_, group, term, index, 0, payload), location, oldest=False)
@@ -179,10 +179,10 @@ class Plain:
                         live[location >> 32] = live.get(location >> 32, 0) + 44 + length
                     for type_ in range(1, 7):
                         entry = RawRecord(type_, group, term, index, 0, b"")
-                        assert log.holds(entry, location) == (type_ in (segments.ENTRY, segments.COPY))
+                        assert log.holds(entry, location) == (type_ in (wal_format.ENTRY, wal_format.COPY))
                         assert not any(log.holds(entry, location + step) for step in (-1, 1))
                 else:
-                    assert not log.holds(RawRecord(segments.ENTRY, group, 0, index, 0, b""), encode_location(1, 0))
+                    assert not log.holds(RawRecord(wal_format.ENTRY, group, 0, index, 0, b""), encode_location(1, 0))
         assert {segment: size for segment, size in log.live.items() if size} == live
         assert log.missing() is None
 
@@ -195,7 +195,7 @@ class Plain:
                 if place == 0 or entries[place - 1][0] != term:
                     pairs.append((first + place, term))
             payload = b"".join(struct.pack("<QQ", *pair) for pair in pairs)
-            found.append(RawRecord(segments.OUTLINE, group, 0, first, 0, payload))
+            found.append(RawRecord(wal_format.OUTLINE, group, 0, first, 0, payload))
         return found
 
 
@@ -238,10 +238,10 @@ def test_what_an_outline_leaves_open_is_filled_by_copies(steps: list[tuple[str, 
             group, index = missing.pop(0)
             first, entries = plain.groups[group]
             term, location, length = entries[index - first]
-            log.replay(RawRecord(segments.COPY, group, term, index, 0, b"x" * length), location, oldest=False)
+            log.replay(RawRecord(wal_format.COPY, group, term, index, 0, b"x" * length), location, oldest=False)
             if index % 5 == 0:  # what was met and is dropped is no longer missed
                 plain.groups[group] = (index + 1, entries[index + 1 - first :])
-                log.replay(RawRecord(segments.PREFIX, group, 0, index + 1, 0, b""), location, oldest=False)
+                log.replay(RawRecord(wal_format.PREFIX, group, 0, index + 1, 0, b""), location, oldest=False)
         plain.check(log)
         assert log.outlines() == plain.outlines()
 
@@ -277,11 +277,11 @@ def test_an_outline_must_make_sense(pairs: list[tuple[int, int]], good: bool) ->
 def test_what_does_not_follow_is_named() -> None:
     log = LogIndex()
     for index in (257, 258, 259):
-        log.replay(record(segments.ENTRY, index), encode_location(1, index), oldest=False)
+        log.replay(record(wal_format.ENTRY, index), encode_location(1, index), oldest=False)
     for index in (256, 259, 261):
         with pytest.raises(ValueError, match=f"entry {index} of group 7 cannot follow entry 259"):
-            log.replay(record(segments.ENTRY, index), encode_location(1, 9), oldest=False)
-    for type_ in (segments.SUFFIX, segments.COPY):
+            log.replay(record(wal_format.ENTRY, index), encode_location(1, 9), oldest=False)
+    for type_ in (wal_format.SUFFIX, wal_format.COPY):
         for index in (256, 260):
             with pytest.raises(ValueError, match=f"there is no entry {index} in group 7"):
                 log.replay(record(type_, index), encode_location(1, 9), oldest=False)
@@ -291,23 +291,23 @@ def test_what_does_not_follow_is_named() -> None:
         with pytest.raises(ValueError, match=f"there is no record type {type_}"):
             log.replay(record(type_, 258), encode_location(1, 9), oldest=False)
     outline = log.groups[7].outline()
-    others = (record(segments.OUTLINE, 258, outline), record(segments.OUTLINE, 257, outline + bytes(16)))
+    others = (record(wal_format.OUTLINE, 258, outline), record(wal_format.OUTLINE, 257, outline + bytes(16)))
     for other in others:
         for oldest in (False, True):
             with pytest.raises(ValueError, match="group 7 does not match its outline record"):
                 log.replay(other, encode_location(1, 9), oldest=oldest)
     before = log.outlines()
-    log.replay(record(segments.SYNCED, 0), encode_location(1, 9), oldest=False)
-    log.replay(record(segments.OUTLINE, 257, outline), encode_location(1, 9), oldest=False)
+    log.replay(record(wal_format.SYNCED, 0), encode_location(1, 9), oldest=False)
+    log.replay(record(wal_format.OUTLINE, 257, outline), encode_location(1, 9), oldest=False)
     assert log.outlines() == before
-    assert log.holds(record(segments.ENTRY, 257), encode_location(1, 257))
+    assert log.holds(record(wal_format.ENTRY, 257), encode_location(1, 257))
 
 
 def test_a_group_may_begin_by_what_it_has_dropped() -> None:
     log = LogIndex()
-    log.replay(record(segments.PREFIX, 10), encode_location(1, 0), oldest=False)
+    log.replay(record(wal_format.PREFIX, 10), encode_location(1, 0), oldest=False)
     assert (log.groups[7].first, log.groups[7].next) == (10, 10)
-    log.replay(record(segments.ENTRY, 10), encode_location(1, 0), oldest=False)
+    log.replay(record(wal_format.ENTRY, 10), encode_location(1, 0), oldest=False)
     assert log.groups[7].next == 11
 
 

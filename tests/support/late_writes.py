@@ -18,9 +18,9 @@ import aiohttp
 import gostore as gs
 from gostore.client.connection import TIMEOUT_S, Connection
 from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
-from gostore.core.auth import rest_token
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.keyvalue import RequestIds
+from gostore.core.rest_token import rest_token
 from gostore.experiments.run_checks import committed_twice
 from gostore.services.db import state_machine
 from gostore.sim import SimCluster

@@ -11,7 +11,7 @@ from typing import Any
 
 import aiohttp
 
-from gostore.core.auth import rest_token
+from gostore.core.rest_token import rest_token
 from gostore.services.fs.rest import RestServer
 
 DATA = random.Random(1).randbytes(30_000)

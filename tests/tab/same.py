@@ -7,7 +7,7 @@ from pathlib import Path
 
 import gostore as gs
 from gostore.lab import find_labs, grade, read_submission
-from gostore.lab.mistakes import mistakes_of
+from gostore.lab.known_bugs import mistakes_of
 from gostore.system.browser_stubs import OnlyOnAComputer
 
 

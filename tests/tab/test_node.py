@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from gostore.lab import grade, load_lab
-from gostore.lab.mistakes import mistakes_of
+from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.results import ON_A_COMPUTER
 
 ROOT = Path(__file__).parents[2]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gostore.viz.cluster.graph import ClusterGraph
+from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.state import LOOKS
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import cluster_picture

@@ -35,8 +35,8 @@ from gostore.check.models import MODELS
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import transaction_of
+from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest
-from gostore.core.text_encoding import encoding_of
 
 LINE_CHARACTERS_MAX: Final = 1 << 20
 

@@ -28,7 +28,7 @@ from typing import Final
 
 from gostore.check.models import FrozenValue
 from gostore.check.txn.dependency_graph import real_time
-from gostore.check.txn.rw_register import ReadsFrom, return_position, show
+from gostore.check.txn.reads_from import ReadsFrom, return_position, show
 
 NOTHING_BUSY: Final = object()
 

@@ -13,7 +13,7 @@ from gostore.check.models import FrozenValue
 from gostore.check.txn.cycles import Edge, components, shortest_path
 from gostore.check.txn.dependency_graph import real_time
 from gostore.check.txn.greedy_order import Order, reads_from_order
-from gostore.check.txn.rw_register import ReadsFrom, show
+from gostore.check.txn.reads_from import ReadsFrom, show
 
 
 class OrderConstraints:

@@ -3,7 +3,7 @@
 It looks for a serial order that explains every read. Each of four stages runs only if the earlier ones are
 inconclusive:
 
-1. *Known dependencies* (:mod:`gostore.check.txn.rw_register`): a cycle among them is a named anomaly.
+1. *Known dependencies* (:mod:`gostore.check.txn.reads_from`): a cycle among them is a named anomaly.
 2. *Greedy execution* (:mod:`gostore.check.txn.greedy_order`): the transactions are executed one after the other. If all
    can be executed, that is a serial order.
 3. *Constraint inference* (:mod:`gostore.check.txn.order_constraints`): the constraints that every serial order must
@@ -29,7 +29,7 @@ from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, Serializability, Serializable, cycles
 from gostore.check.txn.greedy_order import GreedyOrderSearch, Order, reads_from_order, real_time_order
 from gostore.check.txn.order_constraints import OrderConstraints, search
-from gostore.check.txn.rw_register import Txn, find_reads_from, known_order, txn_of
+from gostore.check.txn.reads_from import Txn, find_reads_from, known_order, txn_of
 
 FORCED_MAX: Final = 12_000
 """The most transactions for which ordering constraints are inferred. For n transactions that takes 2 * n * n bits."""

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.client.status.latest_view import newest_reporter
+from gostore.client.status.membership_reports import newest_reporter
 
 Status = Mapping[str, Any]
 

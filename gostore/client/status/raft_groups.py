@@ -25,8 +25,8 @@ Told = Mapping[str, Mapping[str, Any]]
 def merged_groups(told: Told, *, fresh: Collection[str], alive: Collection[str]) -> list[dict[str, Any]]:
     """Merge the nodes' reports on their Raft groups, and return one cluster-wide description of each group.
 
-    The result is the ``groups`` entry of the cluster's status snapshot; :mod:`gostore.viz.cluster.graph` has the
-    schema.
+    The result is the ``groups`` entry of the cluster's status snapshot; :mod:`gostore.viz.cluster.networkx_graph` has
+    the schema.
 
     ``told``: each node's latest report. ``fresh``: the nodes whose report is current. ``alive``: the nodes that are
     neither dead nor paused.

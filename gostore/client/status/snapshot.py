@@ -1,6 +1,6 @@
 """Builds the status snapshot of a cluster: the JSON document that the views render.
 
-:mod:`gostore.viz.cluster.graph` documents the schema.
+:mod:`gostore.viz.cluster.networkx_graph` documents the schema.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from gostore.client.status.latest_view import newest_reporter
+from gostore.client.status.membership_reports import newest_reporter
 from gostore.core.adaptive_timeouts import ADVICE
 
 SCHEMA_VERSION = 2

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from gostore.client.status.latest_view import newest_reporter
+from gostore.client.status.membership_reports import newest_reporter
 from gostore.core.errors import GoStoreError
 
 Status = dict[str, Any]

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, BinaryIO, Final, NamedTuple
 
 from gostore.client.cluster_file import RECORD
-from gostore.core import file_names, mtime
+from gostore.core import file_name_encoding, mtime
 from gostore.core.errors import BadRequest
 
 LINK_TYPE: Final = "inode/symlink"
@@ -342,7 +342,7 @@ def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
             continue
         subdirectories = []
         for item in items:
-            path = f"{base}{file_names.from_local(item.name)}"
+            path = f"{base}{file_name_encoding.from_local(item.name)}"
             try:
                 status = item.stat(follow_symlinks=False)
             except OSError as error:

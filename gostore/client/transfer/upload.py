@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, Final
 from gostore.client.connection import BACKOFF_S, PATIENCE_S, TIMEOUT_S, Connection
 from gostore.client.transfer.batch_write import SmallFile
 from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES, read_piece
-from gostore.core import file_names, mtime
+from gostore.core import file_name_encoding, mtime
 from gostore.core.errors import (
     Forgotten,
     GoStoreError,
@@ -37,8 +37,8 @@ Header = dict[str, Any]
 
 
 def stored_path(path: str) -> str:
-    """Return a path in the escaped form in which the cluster stores it. See :mod:`gostore.core.file_names`."""
-    return file_names.from_text(path) if isinstance(path, str) else path
+    """Return a path in the escaped form in which the cluster stores it. See :mod:`gostore.core.file_name_encoding`."""
+    return file_name_encoding.from_text(path) if isinstance(path, str) else path
 
 
 def write_options(**given: Any) -> dict[str, Any]:

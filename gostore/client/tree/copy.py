@@ -36,7 +36,7 @@ from gostore.client.transfer.upload import write_options
 from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.mkdirs import mkdir_in_batches
 from gostore.client.tree.name_collisions import find_unstorable_names
-from gostore.core import file_names
+from gostore.core import file_name_encoding
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, pr
     if not os.path.isdir(source):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
     await fs.mkdir(path)
-    base = file_names.from_text(path).rstrip("/")
+    base = file_name_encoding.from_text(path).rstrip("/")
     skipped = SkippedEntries(log.warning)
     entries = list(scan(source, skipped))
     await make_directories(fs, base, [entry for entry in entries if entry.kind == "dir"], skipped, in_flight=in_flight)
@@ -189,7 +189,9 @@ async def get_tree(fs: FsHandle, path: str, target: Local, *, in_flight: int, pr
     skipped = SkippedEntries(log.warning)
     folders: list[tuple[bytes, dict[str, Any]]] = []
     with temporarily_writable() as unlock:
-        total = await _get_tree(fs, file_names.from_text(path), target, folders, skipped, unlock, in_flight, progress)
+        total = await _get_tree(
+            fs, file_name_encoding.from_text(path), target, folders, skipped, unlock, in_flight, progress
+        )
     for local, header in reversed(folders):  # Do this last, as the restored mode may make a directory read-only.
         apply(local, header)
     return {**total, **skipped.to_figures()}
@@ -223,7 +225,7 @@ async def _get_tree(
         impossible = find_unstorable_names(local, [entry.name for entry in entries])
         for entry in entries:
             child = f"{folder.rstrip('/')}/{entry.name}"
-            copy = os.path.join(local, file_names.to_local(entry.name))
+            copy = os.path.join(local, file_name_encoding.to_local(entry.name))
             if why := impossible.get(entry.name):
                 skipped.add(child, why)
             elif entry.kind == "dir":
@@ -317,5 +319,5 @@ def directory_target(path: str, target: Local) -> bytes:
     """Return the local path for a download of ``path``: ``target``, or a file in it if it denotes a directory."""
     local = os.fsencode(target)
     if os.path.basename(local) in (b"", b".", b"..") or os.path.isdir(local):
-        return os.path.join(local, file_names.to_local(path.rstrip("/").rpartition("/")[2]))
+        return os.path.join(local, file_name_encoding.to_local(path.rstrip("/").rpartition("/")[2]))
     return local

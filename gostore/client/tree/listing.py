@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.client.transfer.bounded_tasks import cancel_and_wait, map_as_completed
 from gostore.client.transfer.local_files import LINK_TYPE
-from gostore.core import file_names
+from gostore.core import file_name_encoding
 from gostore.core import mtime as modified
 from gostore.core.errors import NotADirectory, NotFound, Timeout, UnknownFunction
 
@@ -89,7 +89,7 @@ async def list_tree(fs: FsHandle, path: str) -> dict[str, list[ListedEntry]]:
     A directory that is removed during the listing is omitted. For ``path`` itself, the errors of :meth:`FsHandle.list`
     are raised.
     """
-    top = file_names.from_text(path)
+    top = file_name_encoding.from_text(path)
     connection = fs._connection()
     listings: dict[
         str, dict[str, ListedEntry]

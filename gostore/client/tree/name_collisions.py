@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.client.transfer.local_files import Entry, draft_name
-from gostore.core import file_names
+from gostore.core import file_name_encoding
 
 SAME: Final = "another name in its directory is the same on this disk"
 NONE: Final = "this disk does not allow such a name"
@@ -42,7 +42,9 @@ def find_unstorable_names(folder: bytes, paths: Iterable[str]) -> dict[str, str]
                 probe_folder = os.path.join(trial, b"%d" % number)
                 os.mkdir(probe_folder)
                 for path in group:
-                    if why := _probe_name(os.path.join(probe_folder, file_names.to_local(path.rpartition("/")[2]))):
+                    if why := _probe_name(
+                        os.path.join(probe_folder, file_name_encoding.to_local(path.rpartition("/")[2]))
+                    ):
                         rejected[path] = why
     return rejected
 
@@ -82,7 +84,7 @@ def collision_key(path: str) -> tuple[str, str]:
 def _is_same_file(entry: Entry, name: str) -> bool:
     """Return whether ``name`` in the entry's directory refers to the same local file as the entry."""
     try:
-        other = os.lstat(os.path.join(os.path.dirname(entry.local), file_names.to_local(name)))
+        other = os.lstat(os.path.join(os.path.dirname(entry.local), file_name_encoding.to_local(name)))
     except OSError:
         return False
     return os.path.samestat(entry.status, other)

@@ -35,7 +35,7 @@ from gostore.client.transfer.local_files import (
 from gostore.client.tree.copy import CHANGED, GONE, Progress, get_file, log, make_directories, make_folder, store_files
 from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.name_collisions import collision_key, find_unstorable_names, match_stored_spelling
-from gostore.core import file_names
+from gostore.core import file_name_encoding
 from gostore.core.errors import BadRequest, NotFound
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ async def tree_of(fs: FsHandle, path: str) -> dict[str, ListedEntry]:
     """
     tree: dict[str, ListedEntry] = {}
     stack = [""]
-    top = file_names.from_text(path)
+    top = file_name_encoding.from_text(path)
     listed = await list_tree(fs, top)
     while stack:
         folder = stack.pop()
@@ -276,7 +276,7 @@ async def download(
     base = path.rstrip("/")
 
     def local(relative: str) -> bytes:
-        return os.path.join(root, *map(file_names.to_local, relative.split("/")))
+        return os.path.join(root, *map(file_name_encoding.to_local, relative.split("/")))
 
     counts = todo.to_figures()
 

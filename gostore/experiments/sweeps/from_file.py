@@ -31,7 +31,7 @@ from typing import Any, Final
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.plot import plot
-from gostore.usercode.references import load_reference
+from gostore.usercode.reference_loading import load_reference
 
 KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "settings", "plot")
 ERRORS_MAX: Final = 5

@@ -1,7 +1,7 @@
 """Plot a sweep's table with confidence intervals, a theoretical curve and published points (``gs.plot``).
 
-:mod:`gostore.experiments.sweeps.samples` selects the runs, and :mod:`gostore.experiments.sweeps.drawing` draws the
-series. The caption states which runs were omitted.
+:mod:`gostore.experiments.sweeps.samples` selects the runs, and :mod:`gostore.experiments.sweeps.series_drawing` draws
+the series. The caption states which runs were omitted.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from gostore.core.confidence_intervals import percentile_name
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import accepted_arguments
 from gostore.experiments.sweeps.columns import is_number, label_of, name_of, setting_of
-from gostore.experiments.sweeps.drawing import DRAW, Curve, check_percentiles
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
@@ -24,6 +23,7 @@ from gostore.experiments.sweeps.samples import (
     hashable,
     runs_of,
 )
+from gostore.experiments.sweeps.series_drawing import DRAW, Curve, check_percentiles
 from gostore.experiments.sweeps.styles import (
     COLUMN,
     PAGE,
@@ -172,7 +172,7 @@ def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tu
 def _new_axes(look: PlotDimensions) -> Axes:
     import matplotlib.pyplot as plt
 
-    from gostore.viz.axes import ReproducibleFigure, SavableAxes
+    from gostore.viz.savable_axes import ReproducibleFigure, SavableAxes
 
     figure = plt.figure(figsize=(look.width, look.height), layout="constrained", FigureClass=ReproducibleFigure)
     return figure.add_subplot(axes_class=SavableAxes)

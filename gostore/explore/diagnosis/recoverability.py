@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.base import Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
 
 NO_MORE: Final = Budget()
 """The empty budget of a fault-free continuation: no timers, crashes or duplicates."""

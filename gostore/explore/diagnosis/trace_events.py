@@ -13,7 +13,7 @@ from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Event as NodeEvent
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
 from gostore.lazy_views import load_view
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.message_labels import content_of

@@ -39,7 +39,7 @@ from gostore.explore.diagnosis.step_text import (
     line_of,
 )
 from gostore.explore.model.global_state import Budget, GlobalState
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack

@@ -20,8 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.explore.model.source_lines import TracedEffect
-from gostore.explore.model.user_objects import (
+from gostore.explore.model.object_states import (
     CLOCK,
     NAMES,
     CallbackResult,
@@ -30,6 +29,7 @@ from gostore.explore.model.user_objects import (
     LocalCallbacks,
     RemoteProgramHost,
 )
+from gostore.explore.model.source_lines import TracedEffect
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write

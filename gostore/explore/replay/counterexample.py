@@ -21,7 +21,7 @@ from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, Turning
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Step
 from gostore.explore.model.monitors import Delivered
-from gostore.explore.search.base import Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol import prepare, programs
 from gostore.protocol.class_loading import Runnable

@@ -64,7 +64,7 @@ def main(path: str) -> None:
 
     Running that source is safe, because it is the same as that of the program that started this process.
     """
-    from gostore.explore.replay.recording import replay_recording
+    from gostore.explore.replay.recording_replay import replay_recording
     from gostore.protocol import prepare
 
     recording = Recording.load(path)

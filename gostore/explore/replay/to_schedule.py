@@ -15,7 +15,7 @@ from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of
 from gostore.explore.model.global_state import Step
 from gostore.explore.model.monitors import Delivered
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.faults.scripted_scenario import STEPS_MAX
 from gostore.sim import simulate

@@ -17,7 +17,7 @@ from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
 from gostore.explore.diagnosis.turning_point import NETWORKS_OF, TurningPoint
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
 from gostore.explore.run import normalize_checks
-from gostore.explore.search.base import Invariant
+from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import text_of
@@ -26,7 +26,7 @@ from gostore.recordings.recorder import BEGUN, MESSAGE, REQUEST, TIMER, timer_of
 from gostore.recordings.recording import RecordedStep
 
 if TYPE_CHECKING:
-    from gostore.explore.replay.recording import RecordingReplay
+    from gostore.explore.replay.recording_replay import RecordingReplay
 
 NEAR: Final = 40
 """The number of steps before the violation that are examined one by one.

@@ -17,7 +17,7 @@ from typing import Final
 
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.transitions import Event
-from gostore.explore.search.base import is_externally_visible
+from gostore.explore.search.subsumption_search import is_externally_visible
 
 _ALL: Final = -1
 

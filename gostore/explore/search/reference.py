@@ -7,11 +7,11 @@ optimized searches with it.
 from __future__ import annotations
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.base import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
 
 
 class ReferenceSearch:
-    """An unoptimized search with the same interface as :class:`~gostore.explore.search.base.Search`.
+    """An unoptimized search with the same interface as :class:`~gostore.explore.search.subsumption_search.Search`.
 
     If ``below`` is given, it looks only for counterexamples with fewer steps than that.
     """

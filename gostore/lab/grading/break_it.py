@@ -27,8 +27,8 @@ from gostore.faults import WORDS
 from gostore.faults.scripted_scenario import POLL_S, PlannedStep, Schedule, perform, read_schedule
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
+from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import SCHEDULES, Lab, load_module
-from gostore.lab.mistakes import Mistake, mistakes_of, solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.submissions import Submission, extract_class_source
 from gostore.usercode.capture.from_text import Cell, source_in_text

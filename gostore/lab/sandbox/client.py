@@ -394,7 +394,7 @@ class RemoteProgram:
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> RemoteCallbacks:
         """Return the callbacks that the model checker uses; see
-        :class:`gostore.explore.model.user_objects.RemoteProgramHost`.
+        :class:`gostore.explore.model.object_states.RemoteProgramHost`.
         """
         return RemoteCallbacks(self.student, answers, shared, clock)
 

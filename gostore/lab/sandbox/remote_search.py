@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.object_states import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
 from gostore.explore.model.source_lines import TracedEffect
-from gostore.explore.model.user_objects import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.protocol.class_loading import Program
 from gostore.protocol.message_labels import ATTRIBUTES_MAX
@@ -85,7 +85,7 @@ class SearchHost:
 
 
 class RemoteCallbacks:
-    """The grader's side of model checking: :class:`~gostore.explore.model.user_objects.Callbacks` forwarded to the
+    """The grader's side of model checking: :class:`~gostore.explore.model.object_states.Callbacks` forwarded to the
     sandbox.
     """
 

@@ -18,7 +18,7 @@ from gostore.viz import static_image
 from gostore.viz.spacetime.widget import SpaceTimeWidget
 
 if TYPE_CHECKING:
-    from gostore.lab.ui.open_lab import OpenLab
+    from gostore.lab.ui.notebook_interface import OpenLab
 
 
 class GradeWatcher:

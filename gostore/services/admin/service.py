@@ -17,7 +17,7 @@ from gostore.core.limits import TRANSACTION_SIZE_BYTES_MAX, Limits
 from gostore.core.policy_slots import PolicySource
 from gostore.core.ring_tokens import token_of
 from gostore.env import Env
-from gostore.services.admin.control import ControlService
+from gostore.services.admin.testbed_operations import ControlService
 
 ARCS_MAX: Final = 4_096
 GROUPS_MAX: Final = 256

@@ -19,8 +19,8 @@ from gostore.core.transaction import Transaction, transact
 from gostore.core.transaction_blocks import run_block
 from gostore.core.values import unpack
 from gostore.env import Env
-from gostore.services.db.backup import Pins, take_cut
 from gostore.services.db.catalogue import NAME, SYSTEM
+from gostore.services.db.consistent_cut import Pins, take_cut
 from gostore.services.db.database import LINEARIZABLE, Database, Wanted, describe_shard_mismatch
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum

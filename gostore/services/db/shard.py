@@ -28,7 +28,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import Path, path_from_wire
 from gostore.core.packing import pack
 from gostore.env import Env
-from gostore.services.db.backup import HOLD_S, Gate, Pins
+from gostore.services.db.consistent_cut import HOLD_S, Gate, Pins
 from gostore.services.db.coordinator import Coordinator
 from gostore.services.db.replication import Group, Replication, ShardStatus, gather_tasks
 from gostore.services.db.state_machine import (
@@ -311,7 +311,7 @@ class Shard:
         await self._pass_gate(deadline_s)
         return await self.serve(function, args, deadline_s)
 
-    # Backups: see gostore.services.db.backup
+    # Backups: see gostore.services.db.consistent_cut
 
     async def _serve_cut(self, function: str, cut: str, more: list[Any], deadline_s: float) -> Any:
         if function == "hold":

@@ -5,7 +5,7 @@ and files have no master. The main components are:
 
 - :mod:`gostore.services.fs.namespace.tree`: names and headers, stored as db objects;
 - :mod:`gostore.services.fs.content.chunks`: file content, placed on the hash ring;
-- :mod:`gostore.services.fs.content.intents` and :mod:`gostore.services.fs.ops.uploads`: the write path that connects
+- :mod:`gostore.services.fs.content.intents` and :mod:`gostore.services.fs.ops.write_path`: the write path that connects
   the two;
 - :mod:`gostore.services.fs.ops.partial_write`: partial writes;
 - :mod:`gostore.services.fs.ops.renames`: renames and copies;
@@ -27,7 +27,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from gostore.cluster.members import GLOBAL_RING, WAITING, MemberChange
+from gostore.cluster.member_records import GLOBAL_RING, WAITING, MemberChange
 from gostore.cluster.view import View
 from gostore.comm import Endpoint, current_call
 from gostore.config import NodeConfig
@@ -61,7 +61,7 @@ from gostore.services.fs.namespace.transactions import ClientRequest, Transactio
 from gostore.services.fs.namespace.tree import RemovalProgress, Tree
 from gostore.services.fs.ops import renames
 from gostore.services.fs.ops.batch_read import read_together
-from gostore.services.fs.ops.uploads import UploadSessions, WritePosition, Writer, WriterContext
+from gostore.services.fs.ops.write_path import UploadSessions, WritePosition, Writer, WriterContext
 
 READ_ATTEMPTS_MAX: Final = 4
 """Maximum attempts to read a file whose chunks are garbage-collected mid-read because it was overwritten."""

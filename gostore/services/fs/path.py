@@ -5,16 +5,16 @@ Normalisation resolves ``.`` and ``..``, and removes repeated and trailing slash
 Spaces in names are kept, even at their ends: ``report.txt`` and ``report.txt `` are two files, as on any disk. A ``..``
 that would go above the root is rejected, not clamped, because the caller meant a different location.
 
-Names must be encodable in UTF-8 and must not contain NUL (:mod:`gostore.core.file_names` explains how other names are
-stored). They are compared by code point, so two spellings that Unicode considers equivalent are different names.
-Invalid paths raise :class:`~gostore.core.errors.BadRequest`.
+Names must be encodable in UTF-8 and must not contain NUL (:mod:`gostore.core.file_name_encoding` explains how other
+names are stored). They are compared by code point, so two spellings that Unicode considers equivalent are different
+names. Invalid paths raise :class:`~gostore.core.errors.BadRequest`.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from gostore.core import file_names as stored
+from gostore.core import file_name_encoding as stored
 from gostore.core.errors import BadRequest
 
 ROOT: Final = "/"

@@ -25,7 +25,7 @@ from gostore.services.fs.namespace.tree import LIST_LIMIT_MAX
 from gostore.services.fs.ops.batch_listing import FOLDERS_MAX, PendingListing, is_pending_listing, list_together
 from gostore.services.fs.ops.batch_read import FILES_MAX as FILES_READ_MAX
 from gostore.services.fs.ops.batch_write import SmallFile, write_file_batch
-from gostore.services.fs.ops.uploads import WritePosition, Writer
+from gostore.services.fs.ops.write_path import WritePosition, Writer
 from gostore.services.fs.path import ROOT
 
 LOST_MAX: Final = 1000

@@ -13,13 +13,13 @@ from typing import Any, Final
 
 import msgpack
 
-from gostore.cluster.members import MARKED
+from gostore.cluster.member_records import MARKED
 from gostore.cluster.view import RingCache, View
 from gostore.core.errors import Corrupt, Fenced, NotSupported, Unavailable
 from gostore.env import Env
 from gostore.services.membership.decision_rules import NodeEvent, apply
 from gostore.storage import Wal
-from gostore.storage.disk_errors import advise_after_disk_error
+from gostore.storage.disk_failure_advice import advise_after_disk_error
 
 GROUP: Final = 0
 EVENT: Final = 1

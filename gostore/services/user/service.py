@@ -13,7 +13,7 @@ from gostore.core.errors import ConfigError, GoStoreError, PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.services.user.decorators import SLOT, functions_of, name_of
-from gostore.usercode.references import load_reference
+from gostore.usercode.reference_loading import load_reference
 from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import load_policy
 

@@ -26,8 +26,9 @@ from typing import Any, Final, NewType, TypeVar
 
 from gostore.compat import released_name
 from gostore.core.errors import PolicyError
-from gostore.usercode.capture.aliases import AliasTable
+from gostore.usercode.capture.clock_readings import find_clock_reading
 from gostore.usercode.capture.factory_values import results_in, substitute_expressions
+from gostore.usercode.capture.shared_references import AliasTable
 from gostore.usercode.capture.source_lookup import Definition, assigned_in, definition_of, how_to_reload, why_missing
 from gostore.usercode.capture.source_match import (
     CACHED,
@@ -38,7 +39,6 @@ from gostore.usercode.capture.source_match import (
     layers_of,
     scope_of,
 )
-from gostore.usercode.capture.timestamps import find_clock_reading
 from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
 from gostore.usercode.literals import NOTHING, format_literal, is_plain
 from gostore.usercode.runtime.loader import made_again

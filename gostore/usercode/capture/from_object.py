@@ -6,8 +6,8 @@ from typing import Final
 
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.usercode.capture.bundle_modules import with_modules
 from gostore.usercode.capture.dependencies import Collector
+from gostore.usercode.capture.module_collection import with_modules
 
 SOURCE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum size, in bytes, of a class's source with its dependencies. A larger source is rejected before it is sent.

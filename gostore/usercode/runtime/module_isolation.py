@@ -27,7 +27,7 @@ from typing import Any, Final, cast
 from gostore.usercode.free_names import mangled, names_in
 from gostore.usercode.literals import NOTHING, is_fixed, is_plain, refilled
 from gostore.usercode.module_origin import GIVEN, home_of, imported, is_own, is_replaced_on_node
-from gostore.usercode.runtime.import_guard import loading
+from gostore.usercode.runtime.cluster_start_guard import loading
 from gostore.usercode.runtime.step_limit import UNCOUNTED
 
 on_shared: list[Callable[[Exception], None]] = []
@@ -215,9 +215,9 @@ def _times_of(module: types.ModuleType) -> set[str]:
 
     These differ on each node.
     """
+    from gostore.usercode.capture.clock_readings import is_clock_reading
     from gostore.usercode.capture.source_lookup import module_text
     from gostore.usercode.capture.source_match import assignments_in
-    from gostore.usercode.capture.timestamps import is_clock_reading
 
     text_and_changes = module_text(module)
     assignments = assignments_in(ast.parse(text_and_changes[0]).body) if text_and_changes is not None else {}

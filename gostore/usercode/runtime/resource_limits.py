@@ -23,7 +23,7 @@ from collections.abc import Iterator
 from types import FrameType
 from typing import Final
 
-from gostore.system.memory import free_bytes
+from gostore.system.available_memory import free_bytes
 from gostore.usercode.runtime.step_limit import CALLBACKS
 
 try:

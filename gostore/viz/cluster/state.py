@@ -63,8 +63,8 @@ class DisplayState:
 
 
 def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> DisplayState:
-    """Derive the displayed state from a snapshot (schema: :mod:`gostore.viz.cluster.graph`) and the recent events
-    ``past``.
+    """Derive the displayed state from a snapshot (schema: :mod:`gostore.viz.cluster.networkx_graph`) and the recent
+    events ``past``.
     """
     past = past or RecentEvents(started_ms=snapshot.get("started_ms") or 0)
     sides = sides_of(snapshot)

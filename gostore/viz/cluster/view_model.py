@@ -16,8 +16,8 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.viz.cluster.explanations import build_explanations
-from gostore.viz.cluster.graph import circle, turn_of, width_of
 from gostore.viz.cluster.headline import news_of, story_of
+from gostore.viz.cluster.networkx_graph import circle, turn_of, width_of
 from gostore.viz.cluster.partitions import is_cut
 from gostore.viz.cluster.raft_panel import (
     consensus_panel,
@@ -33,7 +33,7 @@ from gostore.viz.palette import OKABE_ITO, colors
 if TYPE_CHECKING:
     import networkx as nx
 
-    from gostore.viz.cluster.graph import ClusterGraph
+    from gostore.viz.cluster.networkx_graph import ClusterGraph
 
 LAYOUTS: Final = ("auto", "ring", "spring")
 NODE_EDGES_MAX: Final = 4000
@@ -59,8 +59,8 @@ def ring_of(graph: nx.DiGraph | ClusterGraph) -> dict[str, Any]:
 
 
 def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None = None) -> Picture:
-    """Build the view model of a cluster's graph (:func:`gostore.viz.cluster.graph.graph_of`), without traffic or
-    gauges.
+    """Build the view model of a cluster's graph (:func:`gostore.viz.cluster.networkx_graph.graph_of`), without traffic
+    or gauges.
 
     ``past`` holds the recent events, for the headline and the "why?" explanations. All displayed states come from one
     :class:`~gostore.viz.cluster.state.DisplayState`.

@@ -33,7 +33,7 @@ class ViewSource(Protocol):
     def journal(self) -> EventSource: ...
 
     def snapshot_sync(self) -> dict[str, Any]:
-        """Return the cluster's current state, in the schema of :mod:`gostore.viz.cluster.graph`."""
+        """Return the cluster's current state, in the schema of :mod:`gostore.viz.cluster.networkx_graph`."""
         ...
 
     def locate_sync(self, key: str) -> Mapping[str, Any]:

@@ -1,11 +1,11 @@
 """The controller of the live view, shared by the notebook widget and the standalone web page.
 
 Theory of operation. Events arrive in the cluster's client thread, which only counts them
-(:mod:`gostore.viz.live.sampling`). Two threads of the view (:mod:`gostore.viz.live.periodic`) do the rest. One sends
-the counts to the front end, at most ten times per second. The other takes snapshots, immediately after a state change,
-and sets ``picture`` and ``ring``. These two attributes hold the whole state, so a page that is opened late or reloaded
-can start from them. While no page is visible, nothing is sent. A bounded backlog of updates is kept and sent later, so
-that the user can rewind through it.
+(:mod:`gostore.viz.live.event_downsampling`). Two threads of the view (:mod:`gostore.viz.live.periodic`) do the rest.
+One sends the counts to the front end, at most ten times per second. The other takes snapshots, immediately after a
+state change, and sets ``picture`` and ``ring``. These two attributes hold the whole state, so a page that is opened
+late or reloaded can start from them. While no page is visible, nothing is sent. A bounded backlog of updates is kept
+and sent later, so that the user can rewind through it.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.events import Event
 from gostore.viz.cluster.animation import frame_signature
-from gostore.viz.cluster.graph import ClusterGraph
+from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.live.cell_tracker import CellTracker
+from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
+from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
-from gostore.viz.live.sampling import Gauges, Sampler, apply_states, with_traffic
-from gostore.viz.live.ticker import LINES_MAX, SHOWN
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource

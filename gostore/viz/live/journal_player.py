@@ -17,12 +17,12 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.animation import AnimationFrames
-from gostore.viz.cluster.graph import ClusterGraph
+from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import cluster_picture, plural
-from gostore.viz.live.sampling import Sampler, apply_states
-from gostore.viz.live.ticker import LINES_MAX, Ticker
+from gostore.viz.live.event_downsampling import Sampler, apply_states
+from gostore.viz.live.event_ticker import LINES_MAX, Ticker
 from gostore.viz.live.widget import PictureView
 from gostore.viz.spacetime.model import natural_sort_key
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from gostore.viz.cluster.graph import turn_of
 from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.networkx_graph import turn_of
 
 CHUNKS_MARKED_MAX: Final = 64
 NAME_SIZE_MAX: Final = 40

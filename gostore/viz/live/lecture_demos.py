@@ -20,8 +20,8 @@ from gostore.cluster.classroom_placement import is_anchor
 from gostore.cluster.ring import HashRing
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.hlc import stamp_wall_ms
-from gostore.viz.cluster.graph import width_of
 from gostore.viz.cluster.headline import names_of, number_of
+from gostore.viz.cluster.networkx_graph import width_of
 
 HOME: Final = "/lecture"
 FILES: Final = 20

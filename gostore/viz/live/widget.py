@@ -18,7 +18,7 @@ import traitlets
 
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.animation import AnimationFrames
-from gostore.viz.cluster.graph import graph_of
+from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text, svg_of
 from gostore.viz.cluster.view_model import graph_picture, node_ids, plural, ring_of
 from gostore.viz.live.controller import UPDATE_S, LiveViewController

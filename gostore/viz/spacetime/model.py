@@ -24,7 +24,7 @@ from gostore.trace.export import TESTBED
 from gostore.trace.journal import select_indexes
 from gostore.viz.cluster.view_model import plural
 from gostore.viz.spacetime.bands import BOTH, Band, bands_of, effective_faults
-from gostore.viz.spacetime.causes import PAUSE_S, select_explanation
+from gostore.viz.spacetime.event_selection import PAUSE_S, select_explanation
 from gostore.viz.spacetime.labels import describe_diagram_event
 
 EVENTS_MAX: Final = 120
@@ -126,7 +126,7 @@ def space_time(
     """Build a space-time diagram of the causal past of ``event``, or of a time window if no event is given.
 
     For a sequence of events, the diagram shows what led to all of them, preferring the nearest causes
-    (:mod:`gostore.viz.spacetime.causes`).
+    (:mod:`gostore.viz.spacetime.event_selection`).
 
     ``since_s`` and ``until_s`` (event loop time), ``nodes`` and ``categories`` filter the events. If a journal holds
     every message, a time window is mostly gossip, so ``categories=("db", "cls", "fault")`` may be more informative. If

@@ -19,7 +19,7 @@ from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.cluster.view_model import plural
-from gostore.viz.spacetime.causes import REACTIONS, steps_of
+from gostore.viz.spacetime.event_selection import REACTIONS, steps_of
 from gostore.viz.spacetime.labels import LEAVE, describe_diagram_event, grants_lock, label_of
 from gostore.viz.spacetime.model import natural_sort_key, space_time
 from gostore.viz.static_image import live_image

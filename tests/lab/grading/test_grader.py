@@ -18,7 +18,7 @@ from gostore.lab import CheckResult, Lab, Wrong, find_labs, grade, labs_folder, 
 from gostore.lab.checks import Check, Draws
 from gostore.lab.class_under_test import Subject
 from gostore.lab.grading.grader import run_checks
-from gostore.lab.mistakes import mistakes_of
+from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.results import ON_A_COMPUTER
 from gostore.lab.sandbox import client
 

@@ -12,7 +12,7 @@ import pytest
 from gostore.lab import Lab, grade, labs_folder, load_lab
 from gostore.lab.grading import parallel
 from gostore.lab.grading.grader import SETS
-from gostore.lab.mistakes import mistakes_of
+from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.sandbox import client
 from gostore.system.procfs import children
 

@@ -17,8 +17,8 @@ from urllib.parse import quote, unquote
 import aiohttp
 import pytest
 
-from gostore.core.auth import rest_token
 from gostore.core.errors import Timeout, Unavailable
+from gostore.core.rest_token import rest_token
 from tests.support.rest import DATA, World, rest
 
 

@@ -12,8 +12,8 @@ import aiohttp
 import pytest
 
 from gostore.config import NodeConfig, RestConfig
-from gostore.core.auth import rest_token
 from gostore.core.errors import ConfigError
+from gostore.core.rest_token import rest_token
 from gostore.services.fs.rest import RestServer
 from tests.support.rest import World, rest
 

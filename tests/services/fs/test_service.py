@@ -19,7 +19,7 @@ from gostore.core.errors import (
     Timeout,
     Unavailable,
 )
-from gostore.services.fs.ops.uploads import SESSIONS_MAX
+from gostore.services.fs.ops.write_path import SESSIONS_MAX
 from tests.support import seeds
 
 

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.viz.cluster.graph import ClusterGraph
 from gostore.viz.cluster.headline import story_of
+from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.partitions import sides_of
 from gostore.viz.cluster.state import moment_of
 from gostore.viz.cluster.view_model import cluster_picture

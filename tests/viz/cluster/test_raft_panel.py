@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.sim.cluster import SimCluster
-from gostore.viz.cluster.graph import graph_of
+from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.raft_panel import GROUPS_MAX, consensus_panel, terms_led
 from gostore.viz.cluster.view_model import cluster_picture
 

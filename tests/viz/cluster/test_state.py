@@ -8,7 +8,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.viz.cluster.graph import ClusterGraph
+from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import cluster_picture
 from tests.support.truth import contradictions

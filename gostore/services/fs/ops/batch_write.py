@@ -30,7 +30,7 @@ from gostore.services.fs.header import Chunk, Header
 from gostore.services.fs.namespace.sharding import ENTRIES, entry_key, own_key
 from gostore.services.fs.namespace.transactions import ClientRequest
 from gostore.services.fs.namespace.tree import EntryLookup
-from gostore.services.fs.ops.uploads import Writer, WriterContext
+from gostore.services.fs.ops.write_path import Writer, WriterContext
 
 FILES_MAX: Final = 256
 """Maximum number of files in one batched write, chosen to fit easily in one transaction."""

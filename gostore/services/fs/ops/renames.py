@@ -21,7 +21,7 @@ from gostore.services.fs.content.intents import Intent
 from gostore.services.fs.header import Header, check
 from gostore.services.fs.namespace.sharding import ENTRIES, entry_key
 from gostore.services.fs.namespace.tree import EntryLookup
-from gostore.services.fs.ops.uploads import WriterContext
+from gostore.services.fs.ops.write_path import WriterContext
 
 T = TypeVar("T")
 

@@ -11,7 +11,7 @@ from aiohttp import BodyPartReader, MultipartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from gostore.core.errors import BadRequest, TooLarge
-from gostore.services.fs.rest.connections import BoundedServer
+from gostore.services.fs.rest.connection_limits import BoundedServer
 from gostore.services.fs.rest.problems import HttpStatusError
 
 PIECE_BYTES: Final = 64 * 1024

@@ -15,7 +15,7 @@ from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.header import Header
 from gostore.services.fs.namespace.tree import LIST_LIMIT_MAX
 from gostore.services.fs.rest import query
-from gostore.services.fs.rest.connections import BoundedServer
+from gostore.services.fs.rest.connection_limits import BoundedServer
 from gostore.services.fs.rest.html_template import page_end, page_start
 from gostore.services.fs.rest.problems import begin
 

@@ -21,7 +21,7 @@ from gostore.services.fs.header import Header
 from gostore.services.fs.mime import ASCII, names_charset
 from gostore.services.fs.rest import query
 from gostore.services.fs.rest.conditional_requests import ByteRange, ranges, read_condition
-from gostore.services.fs.rest.connections import BoundedServer
+from gostore.services.fs.rest.connection_limits import BoundedServer
 from gostore.services.fs.rest.listing import list_directory
 from gostore.services.fs.rest.problems import BEGUN, begin
 

@@ -16,7 +16,7 @@
 ``docs/rest.md`` is the full reference. Resources other than files are selected by the query, so no path is reserved.
 
 Requests carry ``Authorization: Bearer <token>`` (or Basic, with the token as the password). The API token is derived
-from the cluster's secret by :func:`gostore.core.auth.rest_token`. Errors are returned as problem details with the
+from the cluster's secret by :func:`gostore.core.rest_token.rest_token`. Errors are returned as problem details with the
 error's ``code`` and ``definite``, which says whether the operation definitely did not happen. Bodies are streamed in
 both directions with backpressure: an upload is read as fast as its chunks are stored, and a download is produced as
 fast as the client reads it.
@@ -34,14 +34,14 @@ from urllib.parse import unquote_to_bytes, urlsplit
 from aiohttp import ClientError, web
 
 from gostore.config import NodeConfig
-from gostore.core.auth import rest_token
 from gostore.core.errors import ConfigError, GoStoreError, InternalError, Unauthorized, Unavailable
+from gostore.core.rest_token import rest_token
 from gostore.env import Env
 from gostore.services.fs import path as paths
 from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.rest import monitoring
 from gostore.services.fs.rest.bodies import PIECE_BYTES
-from gostore.services.fs.rest.connections import REQUESTS_MAX, BoundedServer
+from gostore.services.fs.rest.connection_limits import REQUESTS_MAX, BoundedServer
 from gostore.services.fs.rest.openapi import DOCUMENT
 from gostore.services.fs.rest.problems import BEGUN, SHARED, HttpStatusError, problem
 from gostore.services.fs.rest.reading import ReadHandler

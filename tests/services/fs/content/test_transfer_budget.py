@@ -13,7 +13,7 @@ from gostore.core.errors import NotFound
 from gostore.services.fs.content import transfer_budget as rooms
 from gostore.services.fs.content.transfer_budget import PLACES_MIN, STALLED_S, UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.filesystem import READ_SIZE_BYTES_MAX
-from gostore.services.fs.ops.uploads import Writer
+from gostore.services.fs.ops.write_path import Writer
 
 CHUNK = 128 * 1024
 WRITERS = 24

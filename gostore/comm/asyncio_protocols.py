@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final, cast
 
-from gostore.comm.decoder import Buffers, StreamDecoder
+from gostore.comm.stream_framing import Buffers, StreamDecoder
 from gostore.comm.wire import LENGTH_PREFIX_SIZE_BYTES, ProtocolError, length_prefix, read_refusal, refusal
 
 UNPROVEN_SIZE_BYTES_MAX: Final = 1024

@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from gostore.comm.decoder import Buffers
+from gostore.comm.asyncio_protocols import InboundConnection, Stream
 from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
-from gostore.comm.outbox import Outbox
-from gostore.comm.packets import VERSION, Codec
+from gostore.comm.packet_encryption import VERSION, Codec
 from gostore.comm.peer_directory import Directory
 from gostore.comm.peers import Peer
-from gostore.comm.transport import InboundConnection, Stream
+from gostore.comm.send_path import Outbox
+from gostore.comm.stream_framing import Buffers
 from gostore.comm.wire import (
     BACK,
     HELLO,

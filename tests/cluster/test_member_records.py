@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.cluster.members import (
+from gostore.cluster.member_records import (
     ENTRY,
     LIVE,
     PRECEDENCE,

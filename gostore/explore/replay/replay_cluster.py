@@ -6,7 +6,7 @@ recorded step that delivers or fires it. Clock readings and random numbers come 
 
 As long as the class behaves as it did, each callback issues the same actions, which are compared with a recorded
 checksum. The first mismatch is where the replay diverges; see
-:attr:`gostore.explore.replay.recording.RecordingReplay.parted`.
+:attr:`gostore.explore.replay.recording_replay.RecordingReplay.parted`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from typing import Any, Final, cast
 from gostore.check.history import Operation
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
-from gostore.explore.search.base import Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
 from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer

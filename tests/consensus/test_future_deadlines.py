@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.consensus.deadlines import SWEEP_MIN, Deadlines
+from gostore.consensus.future_deadlines import SWEEP_MIN, Deadlines
 from gostore.core.errors import Timeout
 from gostore.sim.world import World
 

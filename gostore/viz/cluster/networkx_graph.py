@@ -45,7 +45,7 @@ import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.scalar_fields import plain_fields
+from gostore.core.value_flattening import plain_fields
 from gostore.viz.cluster.partitions import PartitionSide
 from gostore.viz.cluster.state import LOOKS, moment_of
 from gostore.viz.palette import identities

@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gostore.consensus import COMMAND, ORIGIN, Configuration, HardState, LogEntry, Point
-from gostore.consensus import journal as module
-from gostore.consensus.journal import ReplicaJournal
+from gostore.consensus import persistent_state as module
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import RestoredState
 from gostore.consensus.snapshot_fragments import FRAGMENT_SIZE_BYTES_MAX, fragments, join_fragments
 from gostore.core.errors import Corrupt, NotSupported, Unavailable

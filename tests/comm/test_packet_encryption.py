@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from gostore.comm.packets import Codec
+from gostore.comm.packet_encryption import Codec
 from gostore.comm.wire import CAST, REQUEST, Frame, Identity, length_prefix
 from gostore.core.address import Address
 from gostore.core.errors import (

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.core.errors import BadRequest
-from gostore.experiments.sweeps.reproduce import reproduce, studies, study_of
+from gostore.experiments.sweeps.published_studies import reproduce, studies, study_of
 
 NOTEBOOKS = Path(__file__).parents[3] / "notebooks"
 

@@ -2,7 +2,7 @@
 
 The module is pure: it converts events and snapshots to dictionaries, and uses no clock or thread. Between two updates,
 the :class:`Sampler` counts messages per link and kind (the view animates a few and widens the link according to the
-count), passes readable events to the :class:`~gostore.viz.live.ticker.Ticker`, and keeps every state change.
+count), passes readable events to the :class:`~gostore.viz.live.event_ticker.Ticker`, and keeps every state change.
 :class:`Gauges` turns cumulative counters into rates over the last minute.
 """
 
@@ -18,7 +18,7 @@ from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.partitions import replica_shortfall
 from gostore.viz.cluster.recent_events import DEADLY, affected_nodes
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.live.ticker import Ticker
+from gostore.viz.live.event_ticker import Ticker
 
 LINKS_MAX: Final = 2000
 """Maximum number of (sender, receiver, kind) counters between two updates. A full mesh of 40 nodes has 1,560 links."""

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.viz.cluster.graph import circle, graph_of, turn_of, width_of
+from gostore.viz.cluster.networkx_graph import circle, graph_of, turn_of, width_of
 from gostore.viz.cluster.state import LOOKS, state_of
 
 TOKEN = st.integers(0, 2**64 - 1).map(lambda n: f"{n:016x}")

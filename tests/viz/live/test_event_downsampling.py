@@ -12,7 +12,15 @@ from gostore.core.events import Event
 from gostore.viz.cluster.explanations import why
 from gostore.viz.cluster.headline import story_of
 from gostore.viz.cluster.state import moment_of
-from gostore.viz.live.sampling import LINKS_MAX, PULSES_MAX, Gauges, Sampler, apply_states, format_number, kind_of
+from gostore.viz.live.event_downsampling import (
+    LINKS_MAX,
+    PULSES_MAX,
+    Gauges,
+    Sampler,
+    apply_states,
+    format_number,
+    kind_of,
+)
 
 NAMES = st.sampled_from(["n1", "n2", "n3", "client-7"])
 MESSAGES = st.lists(st.tuples(NAMES, NAMES, st.sampled_from([("cls", "probe"), ("db", "get"), ("chunks", "put")])))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from gostore.explore.search.base import NODE_BITS, Failure, Search, SearchMove
+from gostore.explore.search.subsumption_search import NODE_BITS, Failure, Search, SearchMove
 
 FRONT_BITS: Final = 40
 """The number of bits that the client state occupies in the key of a global state."""

@@ -17,9 +17,9 @@ from gostore.comm import Endpoint
 from gostore.config import KIB, CommConfig, StorageConfig
 from gostore.consensus import PROFILES
 from gostore.consensus.configuration import Configuration
-from gostore.consensus.journal import ReplicaJournal
 from gostore.consensus.messages import COMMAND, LogEntry
 from gostore.consensus.multi_raft import Compaction, Groups
+from gostore.consensus.persistent_state import ReplicaJournal
 from gostore.consensus.ready import HardState
 from gostore.core.address import Address
 from gostore.core.values import pack

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.comm import decoder
-from gostore.comm.decoder import Buffers, StreamDecoder
+from gostore.comm import stream_framing
+from gostore.comm.stream_framing import Buffers, StreamDecoder
 from gostore.comm.wire import ProtocolError, length_prefix
 
 from .frames import arrive, refusal
@@ -30,9 +30,9 @@ def test_a_stream_gives_the_same_packets_however_it_is_split(packets: list[bytes
 @pytest.mark.parametrize("seed", range(4))
 def test_connections_that_share_memory_do_not_disturb_each_other(seed: int) -> None:
     rng, buffers = random.Random(seed), Buffers()
-    limit = 2 * decoder.KEPT_SIZE_BYTES_MAX
-    sizes = (0, 3, 5_000, decoder.KEPT_SIZE_BYTES_MIN, decoder.COMMON_SIZE_BYTES, 1_000_000, limit)
-    sent = [[rng.randbytes(rng.choice(sizes)) for _ in range(4)] for _ in range(2 * decoder.KEPT_MAX)]
+    limit = 2 * stream_framing.KEPT_SIZE_BYTES_MAX
+    sizes = (0, 3, 5_000, stream_framing.KEPT_SIZE_BYTES_MIN, stream_framing.COMMON_SIZE_BYTES, 1_000_000, limit)
+    sent = [[rng.randbytes(rng.choice(sizes)) for _ in range(4)] for _ in range(2 * stream_framing.KEPT_MAX)]
     streams = [b"".join(length_prefix(len(packet)) + packet for packet in packets) for packets in sent]
     decoders = [StreamDecoder(limit, buffers) for _ in sent]
     found: list[list[bytes]] = [[] for _ in sent]
@@ -42,8 +42,8 @@ def test_connections_that_share_memory_do_not_disturb_each_other(seed: int) -> N
         found[one] += arrive(decoders[one], streams[one][:size])
         streams[one] = streams[one][size:]
     assert found == sent
-    assert len(buffers._kept) <= decoder.KEPT_MAX
-    assert all(len(buffer) <= decoder.KEPT_SIZE_BYTES_MAX for buffer in buffers._kept)
+    assert len(buffers._kept) <= stream_framing.KEPT_MAX
+    assert all(len(buffer) <= stream_framing.KEPT_SIZE_BYTES_MAX for buffer in buffers._kept)
 
 
 def test_each_thread_reads_into_memory_of_its_own() -> None:

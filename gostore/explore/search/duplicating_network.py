@@ -11,7 +11,7 @@ from typing import Any
 
 from gostore.explore.model.global_state import Step, bits
 from gostore.explore.model.transitions import Event
-from gostore.explore.search.base import COVERS_MAX, NODE_BITS, Search, _NodeMoves, is_externally_visible
+from gostore.explore.search.subsumption_search import COVERS_MAX, NODE_BITS, Search, _NodeMoves, is_externally_visible
 
 
 class DuplicatingSearch(Search):

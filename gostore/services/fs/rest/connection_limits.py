@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from gostore.comm.transport import enable_keepalive
+from gostore.comm.asyncio_protocols import enable_keepalive
 
 REQUESTS_MAX: Final = 256
 """Maximum number of concurrent HTTP requests; further ones get status 503. Each upload buffers a few chunks."""

@@ -5,23 +5,23 @@ import os
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from gostore.core import file_names
+from gostore.core import file_name_encoding
 
 
 @given(st.binary())
 @example("\uef80é".encode())
 @example(b"caf\xe9.txt")
 def test_every_local_name_comes_back(raw: bytes) -> None:
-    stored = file_names.from_local(raw)
-    assert file_names.to_local(stored.encode().decode()) == raw
-    assert file_names.size_bytes(stored) == len(raw)
+    stored = file_name_encoding.from_local(raw)
+    assert file_name_encoding.to_local(stored.encode().decode()) == raw
+    assert file_name_encoding.size_bytes(stored) == len(raw)
 
 
 @given(st.text(st.characters(codec="utf-8", exclude_characters=[chr(code) for code in range(0xEF80, 0xF000)])))
 def test_ordinary_names_are_stored_as_they_are(name: str) -> None:
-    assert file_names.from_local(name.encode()) == name
-    assert file_names.from_text(name) == name
+    assert file_name_encoding.from_local(name.encode()) == name
+    assert file_name_encoding.from_text(name) == name
 
 
 def test_names_as_python_writes_them() -> None:
-    assert file_names.from_text(os.fsdecode(b"/d/caf\xe9")) == "/d/" + file_names.from_local(b"caf\xe9")
+    assert file_name_encoding.from_text(os.fsdecode(b"/d/caf\xe9")) == "/d/" + file_name_encoding.from_local(b"caf\xe9")

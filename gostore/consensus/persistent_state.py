@@ -41,7 +41,7 @@ from gostore.consensus.messages import CONFIGURATION, ORIGIN, LogEntry, Point
 from gostore.consensus.ready import HardState, RestoredState
 from gostore.consensus.snapshot_fragments import join_fragments
 from gostore.core.errors import Corrupt, NotSupported
-from gostore.storage.disk_errors import START_EMPTY
+from gostore.storage.disk_failure_advice import START_EMPTY
 from gostore.storage.wal import Record, Wal
 
 FORMAT: Final = 1

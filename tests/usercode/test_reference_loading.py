@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.core.errors import ConfigError
-from gostore.usercode.references import load_reference
+from gostore.usercode.reference_loading import load_reference
 
 SOURCE = """
 from neighbour_of_reference import ANSWER

@@ -2,7 +2,7 @@
 
 All data directories are copied to new machines at the same instant, and nodes are started on them. The copied nodes
 know the names and addresses of the original nodes and try to contact them. Only the copy's different secret keeps the
-two clusters apart. For real clusters, :mod:`gostore.launch.copied_cluster` assigns that secret; here it is derived from
+two clusters apart. For real clusters, :mod:`gostore.launch.copy_rekeying` assigns that secret; here it is derived from
 the original secret.
 """
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.client.status.latest_view import MemberReports, newest_reporter
+from gostore.client.status.membership_reports import MemberReports, newest_reporter
 
 
 def test_the_highest_epoch_speaks_for_the_cluster() -> None:

@@ -12,11 +12,11 @@ from collections.abc import Callable, Sized
 from functools import lru_cache
 from typing import Final
 
+from gostore.comm.asyncio_protocols import STREAM_QUEUE_SIZE_BYTES_MAX, Datagrams, Stream
 from gostore.comm.counters import Counts
 from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
-from gostore.comm.packets import Codec
+from gostore.comm.packet_encryption import Codec
 from gostore.comm.peers import Peer
-from gostore.comm.transport import STREAM_QUEUE_SIZE_BYTES_MAX, Datagrams, Stream
 from gostore.comm.wire import CAST, KIND_NAMES, REQUEST, Frame, Identity
 from gostore.core.adaptive_timeouts import Pace
 from gostore.core.address import Address
