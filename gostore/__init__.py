@@ -19,6 +19,7 @@ from gostore.system.browser import IN_TAB  # noqa: E402
 
 if TYPE_CHECKING:
     from gostore import check, lab
+    from gostore.check.specification import Specification
     from gostore.cluster import HashRing
     from gostore.core.errors import GoStoreError
     from gostore.experiments.replay import replay
@@ -43,6 +44,7 @@ __all__ = [
     "GoStoreError",
     "GraphView",
     "HashRing",
+    "Specification",
     "check",
     "classroom",
     "compare",
@@ -84,6 +86,7 @@ _HOMES = {
     "ClusterView": "gostore.viz",
     "GraphView": "gostore.viz",
     "predict": "gostore.viz",
+    "Specification": "gostore.check.specification",
     "HashRing": "gostore.cluster",
     "GoStoreError": "gostore.core.errors",
     "remote": "gostore.services.user.decorators",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import operator
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations
 from typing import Any, Final, Protocol
@@ -131,3 +131,18 @@ CHECKS: Final[dict[str, Callable[[Sequence[Delivery]], DeliveryViolation | None]
     "agreement": agreement,
     "once": once,
 }
+
+
+@dataclass(frozen=True, slots=True)
+class Delivered:
+    """A user-defined check of deliveries.
+
+    ``function`` receives the values that each node has delivered, and returns a description of the violation or None.
+    """
+
+    function: Callable[[Mapping[str, list[Any]]], str | None]
+
+    def __call__(self, deliveries: Iterable[Any]) -> str:
+        """Return the violation in ``deliveries``, or "". They are in order, and each has a ``node`` and a ``value``."""
+        nodes = by_node(deliveries)
+        return self.function({node: [delivery.value for delivery in own] for node, own in nodes.items()}) or ""

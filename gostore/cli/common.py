@@ -15,6 +15,7 @@ import click
 from gostore.client.status import health
 from gostore.core.errors import GoStoreError, Timeout, Unavailable
 from gostore.core.glossary import pointer
+from gostore.core.verdict import USAGE_STATUS
 
 INTERRUPTED: Final = 130
 """The exit status after Ctrl-C, following the shell's convention (128 + SIGINT)."""
@@ -39,6 +40,26 @@ def command(function: Callable[..., Any]) -> Callable[..., Any]:
     """Decorate a command with the option ``--json`` (see :func:`print_json`) and with :func:`clear_errors`."""
     option = click.option("--json", "as_json", is_flag=True, help="Print the results as a final line of JSON.")
     return option(clear_errors(function))
+
+
+class UsageFailure(click.ClickException):
+    """An error that kept a checking command from running its check. Its exit status differs from a violation's."""
+
+    exit_code = USAGE_STATUS
+
+
+def checking_command(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Decorate a command like :func:`command`, for a command whose exit status 1 means that a property is violated."""
+    plain_command = command(function)
+
+    @functools.wraps(plain_command)
+    def run(*args: Any, **kwargs: Any) -> Any:
+        try:
+            return plain_command(*args, **kwargs)
+        except click.ClickException as error:
+            raise (error if error.exit_code == USAGE_STATUS else UsageFailure(error.message)) from None
+
+    return run
 
 
 def on_cluster(function: Callable[..., Any]) -> Callable[..., Any]:

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from gostore.cli.common import command, escape_control_characters, print_json, wants_json
+from gostore.cli.common import checking_command, escape_control_characters, print_json, wants_json
 from gostore.core.errors import BadRequest
 
 
@@ -31,7 +31,7 @@ from gostore.core.errors import BadRequest
 @click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
 @click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "fifo"]))
 @click.option("--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS")
-@command
+@checking_command
 def explore(
     where: str,
     nodes: int,

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.check.api import check as judged_history
-from gostore.check.custom_model import CustomModel, is_custom_model
+from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError, PolicyError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import (
@@ -27,7 +27,7 @@ from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
-from gostore.explore.model.monitors import Delivered, LinearizabilityMonitor
+from gostore.explore.model.monitors import LinearizabilityMonitor
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.result import Exploration
 from gostore.explore.search.duplicate_independence import is_duplicate_independent
@@ -37,7 +37,7 @@ from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Invariant, Search, is_externally_visible
 from gostore.explore.search.unbounded_state import growing_attribute
-from gostore.explore.search_config import Setup, setup
+from gostore.explore.search_config import Setup, setup_for
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.status_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
@@ -72,9 +72,6 @@ SHORTER_MAX: Final = 4
 STUCK_WORLDS_MAX: Final = 60_000
 """The maximum number of states searched for requests that wait for ever, once no other violation was found."""
 
-STEPS_MAX: Final = 50
-"""The largest value allowed for each of the arguments ``timers`` and ``crashes``."""
-
 CALLBACKS_EACH: Final = 10
 """The number of callback executions allowed per state of ``worlds_max``. Typical searches need one or two.
 
@@ -94,20 +91,6 @@ SMALL_BYTES: Final = 1 << 26
 AnySearch = Search | ReferenceSearch
 
 
-def normalize_checks(check: Any, always: Invariant | None) -> tuple[Any, Invariant | None]:
-    """Normalize the arguments ``check`` and ``always`` into a check of replies or deliveries, and an invariant.
-
-    A plain function passed as ``check`` is treated as the invariant. Raises :class:`ConfigError`.
-    """
-    if is_custom_model(check):
-        return CustomModel(check), always
-    if callable(check) and not isinstance(check, Delivered):
-        if always is not None:
-            raise ConfigError("check and always are both functions: pass only one of them")
-        return None, check
-    return check, always
-
-
 def search(
     protocol: Any,
     nodes: int,
@@ -125,28 +108,20 @@ def search(
     worlds_max: int,
 ) -> Exploration:
     """Validate the arguments and run the model checker. :func:`gostore.explore` documents the arguments."""
-    nodes, timers, crashes, limit_s, worlds_max = map(from_numpy_scalar, (nodes, timers, crashes, limit_s, worlds_max))
-    check, always = normalize_checks(check, always)
-    if always is not None and not callable(always):
-        raise ConfigError(
-            f"always = {always!r}: expected a function of the nodes' objects, which returns what is wrong"
-        )
-    if peek is not None and not isinstance(peek, str):
-        raise ConfigError(f"peek = {peek!r}: expected the name of a request, such as 'leader'")
-    if peek is not None and always is None:
-        raise ConfigError(f"peek = {peek!r}: the answers are for `always`, which is missing")
-    for name, value in (("timers", timers), ("crashes", crashes)):
-        if type(value) is not int or not 0 <= value <= STEPS_MAX:
-            raise ConfigError(f"{name} = {value!r}: allowed are 0 to {STEPS_MAX}")
+    spec = Specification(
+        protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
+        always=always, peek=peek,
+    )  # fmt: skip
+    limit_s, worlds_max = from_numpy_scalar(limit_s), from_numpy_scalar(worlds_max)
     if isinstance(limit_s, bool) or not isinstance(limit_s, int | float) or not limit_s > 0:
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
     if type(worlds_max) is not int or worlds_max < 1:
         raise ConfigError(f"worlds_max = {worlds_max!r}: expected a number of worlds, 1 or more")
     started_s = time.monotonic()
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
-    config = setup(protocol, nodes, ask=ask, check=check, others=others, channels=channels, peek=peek, start=start)
-    session = _SearchSession(config, Budget(timers, crashes), always, started_s + limit_s, worlds_max)
-    with ResourceLimits(nodes).applied(), fewer_collections():
+    config = setup_for(spec, start)
+    session = _SearchSession(config, Budget(spec.timers, spec.crashes), spec.always, started_s + limit_s, worlds_max)
+    with ResourceLimits(len(spec.names)).applied(), fewer_collections():
         result = config.settled(session.run)
     result.wall_s = time.monotonic() - started_s
     return result

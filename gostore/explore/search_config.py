@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory
@@ -41,6 +42,8 @@ class Setup:
     peek: str | None = None
     start: SimProtocolCluster | None = None
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
+    spec: Specification = field(default_factory=Specification)
+    """The specification from which this configuration was compiled."""
 
     def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
@@ -97,18 +100,28 @@ def setup(
 
     Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
     """
-    if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
-        raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
-    names = tuple(f"n{number}" for number in range(1, nodes + 1))
-    program, overrides = prepare(protocol), programs(others, channels)
-    requests = parse_client_requests(ask, names)
+    spec = Specification(protocol, nodes, ask=ask, check=check, others=others, channels=channels)
+    return replace(setup_for(spec, start), peek=peek)
+
+
+def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> Setup:
+    """Compile a specification into a :class:`Setup`. The search begins at the present state of ``start``, if given.
+
+    Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
+    """
+    names = spec.names
+    if len(names) > NODES_MAX:
+        raise ConfigError(f"nodes = {len(names)}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
+    program, overrides = prepare(spec.protocol), programs(spec.others, spec.channels)
+    requests = parse_client_requests(spec.ask, names)
     if start is not None:
-        check_start(start, names, {name: overrides.get(name, program) for name in names}, channels)
+        check_start(start, names, {name: overrides.get(name, program) for name in names}, spec.channels)
         # Reserve the request numbers that the simulation has used, by adding clients without requests.
         requests = ((),) * (start.asked // REQUESTS_MAX + 1) + requests
     if unknown := [node for node in overrides if node not in names]:
         raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(names)}")
-    config = Setup(names, tuple(overrides.get(name, program) for name in names), channels, requests, check, peek, start)
+    classes = tuple(overrides.get(name, program) for name in names)
+    config = Setup(names, classes, spec.channels, requests, spec.check, spec.peek, start, spec=spec)
     config.settled(lambda: config.rules("growing", Budget()))
     return config
 

@@ -12,8 +12,8 @@ from random import Random
 from typing import Any, Final
 
 from gostore.check.api import check as judge
+from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
-from gostore.explore.model.monitors import Delivered
 from gostore.lab.checks import Wrong
 
 ORDERS: Final = 25

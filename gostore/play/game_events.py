@@ -6,14 +6,13 @@ from dataclasses import replace
 from typing import Any
 
 from gostore.check.api import check as check_run
-from gostore.check.deliveries import CHECKS
+from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.history import History, Operation
 from gostore.check.request_mapping import MODEL
 from gostore.core.events import Event
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.inherited_history import history_before
 from gostore.explore.model.clients import REQUESTS_MAX
-from gostore.explore.model.monitors import Delivered
 from gostore.explore.model.transitions import Outcome
 from gostore.play.game import Game, Position
 from gostore.protocol.message_labels import content_of

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 import traitlets
 
+from gostore.check.specification import normalize_checks
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.explore.model.global_state import Budget
-from gostore.explore.run import normalize_checks
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup
 from gostore.play.from_run import asks_of_run

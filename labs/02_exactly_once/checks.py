@@ -4,8 +4,8 @@ import asyncio
 from contextlib import suppress
 
 from gostore.check import Outcome
+from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
-from gostore.explore.model.monitors import Delivered
 from gostore.lab import Wrong, asked, check, last_message, request_events, simplest
 from gostore.lab.adversary import Adversary, Allowed
 from gostore.protocol.values import pack

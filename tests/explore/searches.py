@@ -12,10 +12,10 @@ from contextlib import ExitStack, suppress
 from typing import Any
 
 import gostore as gs
+from gostore.check.deliveries import Delivered
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.policy_slots import PolicySource
-from gostore.explore.model.monitors import Delivered
 
 WORLDS_MAX = 100_000
 Options = dict[str, Any]

@@ -10,12 +10,12 @@ violated when none is left.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
 from gostore.check.custom_model import CustomModel
-from gostore.check.deliveries import CHECKS, by_node
+from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, Call, Model, State, model_named
@@ -219,21 +219,6 @@ class DeliveryMonitor(PropertyMonitor):
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         return self._judge(known) if self._late else ""
-
-
-@dataclass(frozen=True, slots=True)
-class Delivered:
-    """A user-defined check of deliveries.
-
-    ``function`` receives the values that each node has delivered, and returns a description of the violation or None.
-    """
-
-    function: Callable[[Mapping[str, list[Any]]], str | None]
-
-    def __call__(self, deliveries: Iterable[Any]) -> str:
-        """Return the violation in ``deliveries``, or "". They are in order, and each has a ``node`` and a ``value``."""
-        nodes = by_node(deliveries)
-        return self.function({node: [delivery.value for delivery in own] for node, own in nodes.items()}) or ""
 
 
 @dataclass(frozen=True, slots=True)

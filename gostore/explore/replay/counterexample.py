@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any, Final, cast
 
 from gostore.check.api import check as check_run
+from gostore.check.deliveries import Delivered
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, Walk, budget_of, follow, hash_of
@@ -20,7 +21,6 @@ from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Step
-from gostore.explore.model.monitors import Delivered
 from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol import prepare, programs

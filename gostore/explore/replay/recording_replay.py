@@ -12,12 +12,12 @@ from typing import Any
 
 from gostore.check.api import check as check_run
 from gostore.check.history import Operation
+from gostore.check.specification import normalize_checks
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
 from gostore.explore.replay.divergence import explain_divergence
 from gostore.explore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.explore.replay.turning_point import turning_point_of
-from gostore.explore.run import normalize_checks
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.protocol import auxiliary_programs, prepare, programs
 from gostore.protocol.class_loading import Runnable

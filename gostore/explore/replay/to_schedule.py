@@ -11,10 +11,10 @@ from __future__ import annotations
 from typing import Any, Final
 
 from gostore.check.api import check as check_run
+from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of
 from gostore.explore.model.global_state import Step
-from gostore.explore.model.monitors import Delivered
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.faults.scripted_scenario import STEPS_MAX

@@ -11,12 +11,12 @@ import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.specification import normalize_checks
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
 from gostore.explore.diagnosis.turning_point import NETWORKS_OF, TurningPoint
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
-from gostore.explore.run import normalize_checks
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup
 from gostore.protocol.class_loading import Runnable

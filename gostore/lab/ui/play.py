@@ -11,9 +11,9 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from gostore.check.specification import normalize_checks
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
-from gostore.explore.run import normalize_checks
 from gostore.explore.search_config import Setup, setup
 from gostore.lab.checks import Draws, Wrong
 from gostore.lab.labs import Lab

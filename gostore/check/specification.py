@@ -1,0 +1,130 @@
+"""The specification of a protocol: a scenario to run, and the properties that must hold in it.
+
+The model checker, replay, the game, the turning point, situations and the labs all receive this one object, so that
+none of them has to guess the nodes, the requests or the property.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, replace
+from typing import Any, Final, Self
+
+from gostore.check.custom_model import CustomModel, is_custom_model
+from gostore.check.deliveries import Delivered
+from gostore.check.initial_value import FROM_HISTORY
+from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import from_numpy_scalar
+
+BUDGET_MAX: Final = 50
+"""The largest value allowed for ``timers`` and for ``crashes``."""
+
+NODES_MAX: Final = 10_000
+"""The largest number of nodes in a specification. An engine may have a lower limit, which it then reports."""
+
+
+@dataclass(frozen=True, slots=True)
+class Specification:
+    """A scenario and its properties: ``gs.Specification(Turn, 3, ask={"n1": ["enter"]}, check="lock")``.
+
+    The scenario:
+
+    * ``protocol`` is the class that the nodes run, and ``others`` maps single nodes to other classes. A lab leaves
+      ``protocol`` out, and supplies the student's class with :meth:`replace`.
+    * ``nodes`` is the number of nodes, which are then called ``n1``, ``n2``, ..., or a list of their names.
+    * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``.
+    * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
+      all nodes together. ``channels`` is ``"lossy"`` or ``"fifo"``.
+
+    The properties:
+
+    * ``check`` is a model of the requests or a check of deliveries, with ``initial`` and ``kinds`` as for ``gs.check``.
+    * ``always`` is an invariant: a function that receives the nodes' objects by name, and describes a violation or
+      returns None. With ``peek``, it receives each node's reply to that request instead. A function that is given as
+      ``check`` becomes ``always``.
+
+    Raises :class:`ConfigError` for an invalid argument.
+    """
+
+    protocol: Any = None
+    nodes: int | Sequence[str] = 3
+    _: KW_ONLY
+    others: Mapping[str, Any] | None = None
+    channels: str = "lossy"
+    ask: Mapping[str, Sequence[Any]] | None = None
+    timers: int = 2
+    crashes: int = 0
+    check: Any = None
+    initial: Any = FROM_HISTORY
+    kinds: Mapping[str, str | None] | None = None
+    always: Callable[[Mapping[str, Any]], object] | None = None
+    peek: str | None = None
+
+    def __post_init__(self) -> None:
+        check, always = normalize_checks(self.check, self.always)
+        numbers = {name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes")}
+        for name, value in {"check": check, "always": always, **numbers}.items():
+            object.__setattr__(self, name, value)
+        self._validate_scenario()
+        self._validate_properties()
+
+    def _validate_scenario(self) -> None:
+        nodes = self.nodes
+        is_count = type(nodes) is int and 1 <= nodes <= NODES_MAX
+        is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
+        if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
+            raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes, or a list of distinct names")
+        for name, value in (("timers", self.timers), ("crashes", self.crashes)):
+            if type(value) is not int or not 0 <= value <= BUDGET_MAX:
+                raise ConfigError(f"{name} = {value!r}: allowed are 0 to {BUDGET_MAX}")
+
+    def _validate_properties(self) -> None:
+        if self.always is not None and not callable(self.always):
+            raise ConfigError(
+                f"always = {self.always!r}: expected a function of the nodes' objects, which returns what is wrong"
+            )
+        if self.peek is not None and not isinstance(self.peek, str):
+            raise ConfigError(f"peek = {self.peek!r}: expected the name of a request, such as 'leader'")
+        if self.peek is not None and self.always is None:
+            raise ConfigError(f"peek = {self.peek!r}: the answers are for `always`, which is missing")
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of the nodes."""
+        if isinstance(self.nodes, int):
+            return tuple(f"n{number}" for number in range(1, self.nodes + 1))
+        return tuple(self.nodes)
+
+    @property
+    def check_name(self) -> str:
+        """The name of ``check``, or "" if there is none."""
+        if isinstance(self.check, Delivered):
+            return _name_of(self.check.function)
+        return "" if self.check is None else str(getattr(self.check, "name", self.check))
+
+    @property
+    def invariant_name(self) -> str:
+        """The name of the function ``always``, or "" if there is none."""
+        return "" if self.always is None else _name_of(self.always)
+
+    def replace(self, **changes: Any) -> Self:
+        """Return a copy in which the given fields are changed."""
+        return replace(self, **changes)
+
+
+def _name_of(function: Callable[..., object]) -> str:
+    return str(getattr(function, "__name__", type(function).__name__))
+
+
+def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:
+    """Normalize the arguments ``check`` and ``always`` into a check of replies or deliveries, and an invariant.
+
+    A plain function passed as ``check`` is treated as the invariant. Raises :class:`ConfigError`.
+    """
+    if is_custom_model(check):
+        return CustomModel(check), always
+    if callable(check) and not isinstance(check, Delivered):
+        if always is not None:
+            raise ConfigError("check and always are both functions: pass only one of them")
+        return None, check
+    return check, always
