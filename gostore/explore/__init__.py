@@ -65,12 +65,14 @@ def explore(
     then reports how far it got. Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments, and
     :class:`PolicyError` if the class holds a value that cannot be copied or compared.
     """
+    from gostore.check.specification import Specification
     from gostore.explore.run import search
 
-    return search(
-        protocol, nodes, ask=ask, check=check, always=always, peek=peek, timers=timers, crashes=crashes, others=others,
-        channels=channels, start=start, limit_s=limit_s, worlds_max=worlds_max,
+    spec = Specification(
+        protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
+        always=always, peek=peek,
     )  # fmt: skip
+    return search(spec, start=start, limit_s=limit_s, worlds_max=worlds_max)
 
 
 callable_package(__name__, explore)

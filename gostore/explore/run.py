@@ -7,41 +7,32 @@ all other states, so two processes would mostly duplicate each other's work.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from gostore.check.api import check as judged_history
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError, PolicyError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import (
-    Token,
     budget_of,
-    describe_steps,
-    encode_steps,
-    hash_of,
     shrink_counterexample,
 )
-from gostore.explore.diagnosis.trace_events import JournalContinuation
-from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
-from gostore.explore.model.monitors import LinearizabilityMonitor
 from gostore.explore.model.transitions import CallbackLimitReached
+from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
 from gostore.explore.search.duplicate_independence import is_duplicate_independent
 from gostore.explore.search.duplicating_network import DuplicatingSearch
 from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search.subsumption_search import Failure, Invariant, Search, is_externally_visible
-from gostore.explore.search.unbounded_state import growing_attribute
+from gostore.explore.search.subsumption_search import Failure, Invariant, Search
 from gostore.explore.search_config import Setup, setup_for
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.status_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
-from gostore.viz.cluster.view_model import plural
 
 FIRST_WORLDS: Final = 50_000
 """The number of states searched in the network model that is likely to finish first, before the other gets a turn."""
@@ -55,16 +46,11 @@ Crashes multiply the states of the other network model, whereas this search may 
 SLICE_WORLDS: Final = 10_000
 """The number of states that each network model searches per turn, once they alternate."""
 
-DOUBLES: Final = 1
-"""The number of duplicates allowed in the ``once`` network. The ``growing`` network allows any number."""
-
 WATCHED_WORLDS: Final = 50_000
 """The number of states after which a search starts to show its progress.
 
 The threshold is not a time, so that a saved notebook looks the same on every machine.
 """
-
-INTERRUPTED: Final = "it was interrupted"
 
 SHORTER_MAX: Final = 4
 """The search for a shorter counterexample may visit this many times as many states as the original search."""
@@ -88,30 +74,9 @@ LOOK_S: Final = 0.1
 SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
-AnySearch = Search | ReferenceSearch
 
-
-def search(
-    protocol: Any,
-    nodes: int,
-    *,
-    ask: Mapping[str, Sequence[Any]] | None,
-    check: Any,
-    always: Invariant | None,
-    peek: str | None,
-    timers: int,
-    crashes: int,
-    others: Mapping[str, Any] | None,
-    channels: str,
-    start: Any,
-    limit_s: float,
-    worlds_max: int,
-) -> Exploration:
-    """Validate the arguments and run the model checker. :func:`gostore.explore` documents the arguments."""
-    spec = Specification(
-        protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
-        always=always, peek=peek,
-    )  # fmt: skip
+def search(spec: Specification, *, start: Any, limit_s: float, worlds_max: int) -> Exploration:
+    """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments."""
     limit_s, worlds_max = from_numpy_scalar(limit_s), from_numpy_scalar(worlds_max)
     if isinstance(limit_s, bool) or not isinstance(limit_s, int | float) or not limit_s > 0:
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
@@ -125,14 +90,6 @@ def search(
         result = config.settled(session.run)
     result.wall_s = time.monotonic() - started_s
     return result
-
-
-def has_no_effect(rules: Rules) -> bool:
-    """Return whether messages were delivered, but none changed a node's state or caused any response."""
-    arrived = [(state, outcome) for state, event, outcome in rules.nodes.callbacks_run() if event.kind == "message"]
-    return bool(arrived) and not any(
-        outcome.state != state or outcome.sent or is_externally_visible(outcome) for state, outcome in arrived
-    )
 
 
 def _taken_bytes(memory: int) -> int:
@@ -193,7 +150,7 @@ class _SearchSession:
                 self.searches = self._begin(kind)
                 ended = self._advance(line, memory)
                 if ended is None:
-                    return self._unfinished()
+                    return self._report().unfinished(self.stopped)
                 if ended.failure is not None:
                     return self._failure(ended, ended.failure)
                 if (stuck := self._stuck()) is not None:
@@ -204,7 +161,7 @@ class _SearchSession:
         finally:
             line.clear()
         assert ended is not None, "there is a first kind of answers"
-        return self._complete(ended)
+        return self._report().complete(ended.rules, repeats=self.repeats)
 
     def _is_the_same(self, rules: Rules, answers: str) -> bool:
         """Return whether the nodes would behave as in the completed search of ``rules`` with other random numbers.
@@ -328,67 +285,8 @@ class _SearchSession:
         self.searches[self.searches.index(search)] = Search(again, self.always)
         return False
 
-    # results
-
-    def _limits(self) -> str:
-        config, (timers, crashes, _) = self.config, self.budget
-        timed = self._timed()
-        counts = [(len(config.names), "node"), (sum(map(len, config.asks)), "request"), (timers * timed, "timer"),
-                  (crashes, "power cut")]  # fmt: skip
-        return ", ".join(plural(count, word) for count, word in counts if count)
-
-    def _complete(self, ended: AnySearch) -> Exploration:
-        network = {
-            "growing": "messages may get lost and arrive any number of times",
-            "once": f"messages may get lost, and {DOUBLES} may arrive twice",
-            "fifo": "messages arrive in order",
-        }[ended.rules.network if self.repeats else "growing"]
-        sentence = f"No order of messages breaks it: {self._limits()}; {network}. {self.worlds:,} worlds, complete."
-        if ended.rules.nodes.answers.used:
-            sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
-        never = self._vacuity_warning(ended.rules)
-        if never or has_no_effect(ended.rules):
-            sentence += f" But {never or 'no message changes anything'}."
-        # A larger timer budget might allow a reply.
-        never = "" if self._timed() else never
-        return self._without_violation(Exploration(None, (), self.worlds, True, sentence, never=never))
-
-    def _without_violation(self, result: Exploration) -> Exploration:
-        """Attach the search's configuration to a result without a violation, and return that result."""
-        if self.config.start is None:
-            doubles = 0 if self.config.channels == "fifo" else DOUBLES
-            result._setup, result._always = self.config, self.always
-            result._budget = self.budget._replace(doubles=doubles)
-        return result
-
-    def _timed(self) -> bool:
-        """Return whether the protocol has set a timer in any state seen so far."""
-        return any(state.timers for search in self.searches for state in search.rules.nodes.states)
-
-    def _vacuity_warning(self, rules: Rules) -> str:
-        """Return a warning if the result is vacuous: nothing happened, or some request was never answered; else ""."""
-        clients = rules.clients
-        if not clients.asks and rules.nodes.callbacks <= rules.count:
-            return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
-        for client, asks in enumerate(clients.asks):
-            answered = max(front.at[client] for front in clients.fronts) // 2
-            if answered < len(asks):
-                return f"no order answers {asks[answered].client}'s request {asks[answered].kind}"
-        return ""
-
-    def _unfinished(self) -> Exploration:
-        lift()  # it may have stopped for lack of memory
-        worlds = self._searched()
-        sentence = f"Nothing found in {worlds:,} worlds, but {self.stopped}: {self._limits()}."
-        level = max(search.level for search in self.searches)
-        if level > 0:
-            sentence += f" All orders with up to {level - 1} timers and crashes were tried."
-        if self.stopped != INTERRUPTED and self.config.peek is None:
-            network, answers = self.searches[0].rules.network, self.searches[0].rules.nodes.answers.kind
-            self.searches.clear()  # free memory for the long random execution
-            growing = growing_attribute(self.config.rules(network, self.budget._replace(crashes=0), answers))
-            sentence += f" It may never end: {growing}." if growing else ""
-        return self._without_violation(Exploration(None, (), worlds, False, sentence))
+    def _report(self) -> SearchReport:
+        return SearchReport(self.config, self.budget, self.searches, self._searched())
 
     def _failure(self, search: AnySearch, failure: Failure) -> Exploration:
         """Shorten a counterexample and build the result that reports it.
@@ -397,31 +295,7 @@ class _SearchSession:
         """
         if failure.kind == "failed" and not failure.steps:
             raise PolicyError(failure.what)
-        worlds = self._searched()
-        rules, failure = self._shortest(search, failure)
-        config, violation = self.config, failure.what
-        result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), worlds, False, violation)
-        result._setup, result._always = config, self.always
-        if config.start is None:
-            result._token = self._token(rules, failure)
-            if failure.kind == "check":  # the check of a complete history gives the best description
-                result.found = result.sentence = result.replay().violation or violation
-        else:
-            result._later = self._token(rules, failure)
-            result.continued = JournalContinuation(config.start, rules, failure, self.always, config.peek)
-            if failure.kind == "check" and isinstance(rules.clients.judge, LinearizabilityMonitor):
-                judged = judged_history(history_after(config.start, rules, failure.steps), config.check)
-                result.found = result.sentence = judged.sentence
-        return result
-
-    def _token(self, rules: Rules, failure: Failure) -> Token:
-        config, steps = self.config, encode_steps(rules, failure.steps)
-        classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
-        return Token(
-            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
-            config.check if isinstance(config.check, str) else None, steps,
-            failure.what, failure.kind, classes,
-        )  # fmt: skip
+        return self._report().violation(*self._shortest(search, failure))
 
     def _shortest(self, search: AnySearch, failure: Failure) -> tuple[Rules, Failure]:
         """Return the shortest counterexample that a bounded breadth-first search finds, with its rules.
