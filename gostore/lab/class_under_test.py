@@ -12,6 +12,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import Outcome
+from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Draws, Wrong
@@ -226,8 +227,8 @@ class ProtocolSubject(Subject):
         """Whether runs compute a trace hash, so that their traces can be compared."""
         self.scenario: Callable[[ProtocolSubject, Draws], Any] | None = None
         """The scenario that ran most recently, or None."""
-        self.searched: tuple[tuple[int, dict[str, Any]], str] | None = None
-        """The arguments of the search that found a failure in the current check, and the counterexample's token."""
+        self.searched: tuple[Specification, str] | None = None
+        """The specification of the search that found a failure in the current check, and the counterexample's token."""
         self._runs: dict[tuple[Any, ...], tuple[Any, list[Any]]] = {}
 
     def simulate(self, nodes: int, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
@@ -256,40 +257,49 @@ class ProtocolSubject(Subject):
         """Return the protocol to run on real nodes."""
         return source_for_nodes(self.source)
 
-    def explore(self, nodes: int, *, worlds_max: int, answers: bool = True, **options: Any) -> None:
+    def explore(
+        self, spec: Specification | int = 3, /, *, worlds_max: int, answers: bool = True, start: Any = None,
+        **fields: Any,
+    ) -> None:  # fmt: skip
         """Model-check the class like :func:`gostore.explore`, visiting at most ``worlds_max`` global states.
+
+        ``spec`` is a :class:`Specification` without a class, or the number of nodes. ``fields`` replace fields of
+        the specification, such as ``ask`` and ``check``.
 
         There is no time limit, so grades do not depend on the machine. Raises :class:`Wrong` for a violation and, if
         ``answers`` is true, for a request that never gets a reply. A class that cannot be copied runs with random
         message orders instead.
         """
-        from gostore.explore import explore
+        spec = spec if isinstance(spec, Specification) else Specification(nodes=spec)
+        self._search(spec.replace(**fields), start, worlds_max, answers)
+
+    def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
         from gostore.explore.model.monitors import WAITS
+        from gostore.explore.run import search
         from gostore.lab.random_orders import random_orders
 
+        nodes = len(spec.names)
         try:
-            program = self.program()
+            complete = spec.replace(protocol=self.program())
             with _pin_to_one_cpu(self._students):
-                result = explore(program, nodes, worlds_max=worlds_max, limit_s=UNLIMITED_S, **options)
+                result = search(complete, start=start, worlds_max=worlds_max, limit_s=UNLIMITED_S)
         except PolicyError:
             with self.simulate(nodes, 0) as cluster:
                 if cluster.failures:  # its nodes do not start
                     raise
-            if "start" not in options:
-                wanted = {name: value for name, value in options.items() if name not in ("timers", "channels")}
-                channels = options.get("channels", "lossy")
-                random_orders(lambda seed: self.simulate(nodes, seed, channels=channels), answers=answers, **wanted)
+            if start is None:
+                random_orders(lambda seed: self.simulate(nodes, seed, channels=spec.channels), spec, answers=answers)
             return
         if result.found is not None and result.continued is not None:
             for event in result.continued.events:
-                options["start"].events.append(event)
+                start.events.append(event)
             about = result.continued.about
             point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
             text = f"{result.found}, {plural(len(result.steps), 'step')} later"
             raise Wrong(text, time_s=about[-1].time_s, about=about,
                         late=_describe_point(point), too_late=result.continued.event_of(point.step))  # fmt: skip
         if result.found is not None:
-            self.searched = (nodes, options), str(result.token)
+            self.searched = spec, str(result.token)
             again = result.replay()
             cluster = again.cluster
             self.clusters.append(cluster)
@@ -302,17 +312,17 @@ class ProtocolSubject(Subject):
                         too_late=again.event_of(point.step))  # fmt: skip
         if answers and result.never:
             raise Wrong(result.never, hint=UNANSWERED)
-        if answers and "ask" in options:
-            self._ask_all(nodes, **options)
+        if answers and spec.ask:
+            self._ask_all(spec)
 
-    def _ask_all(self, nodes: int, *, ask: Any, channels: str = "lossy", **_: Any) -> None:
+    def _ask_all(self, spec: Specification) -> None:
         """Send the model checker's client requests, ``ask``, to the student's class in one simulated run.
 
         This run is needed because a class that never replies passes model checking vacuously.
         """
         from gostore.explore.search_config import parse_client_requests
 
-        with self.simulate(nodes, 1, channels=channels) as cluster:
+        with self.simulate(len(spec.names), 1, channels=spec.channels) as cluster:
             names = list(cluster.nodes)
 
             async def client(asks: Iterable[Any]) -> None:
@@ -321,7 +331,7 @@ class ProtocolSubject(Subject):
                         await cluster.ask(names[each.node], each.kind, *each.args)
 
             async def clients() -> None:
-                await asyncio.gather(*map(client, parse_client_requests(ask, names)))
+                await asyncio.gather(*map(client, parse_client_requests(spec.ask, names)))
 
             cluster.run(clients())
 

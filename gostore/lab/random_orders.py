@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from gostore.check.api import check as judge
 from gostore.check.deliveries import Delivered
+from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.lab.checks import Wrong
 
@@ -28,20 +29,12 @@ LOOKS: Final = 40
 """The number of times that all nodes are polled in a run that checks an invariant and has no other requests."""
 
 
-def random_orders(
-    simulate: Callable[[int], Any],
-    *,
-    ask: Mapping[str, Sequence[Any]] | None = None,
-    check: Any = None,
-    always: Callable[[Mapping[str, Any]], object] | None = None,
-    peek: str | None = None,
-    crashes: int = 0,
-    answers: bool = True,
-) -> None:
+def random_orders(simulate: Callable[[int], Any], spec: Specification, *, answers: bool = True) -> None:
     """Run the requests with :data:`ORDERS` random message orders, and raise :class:`Wrong` on the first violation.
 
-    ``simulate(seed)`` must return a new cluster. The other arguments are as for ``gs.explore``.
+    ``simulate(seed)`` must return a new cluster. If ``answers`` is true, a request without a reply is a violation.
     """
+    ask, check, always, peek, crashes = spec.ask, spec.check, spec.always, spec.peek, spec.crashes
     for seed in range(1, ORDERS + 1):
         rng = Random(seed)
         with simulate(seed) as cluster:
@@ -57,7 +50,7 @@ def random_orders(
             if wrong := check(cluster.deliveries):
                 raise Wrong(wrong, time_s=cluster.sim.now)
             continue
-        result = judge(cluster, check)
+        result = judge(cluster, check, initial=spec.initial, kinds=spec.kinds)
         if result.verdict == "not":
             raise Wrong(result.sentence, time_s=result.time_s)
         if answers and late and not crashes:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any, Final
 
+from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
@@ -55,7 +56,6 @@ class ProgramSubject(ProtocolSubject):
         self.scenario = None  # rerunning with another string hash seed reveals nothing about a program
         return result
 
-    def explore(self, nodes: int, *, worlds_max: int, answers: bool = True, **options: Any) -> None:
+    def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
         """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure."""
-        wanted = {name: options[name] for name in ("ask", "check", "crashes") if name in options}
-        random_orders(lambda seed: self.simulate(nodes, seed), answers=answers, **wanted)
+        random_orders(lambda seed: self.simulate(len(spec.names), seed), spec, answers=answers)
