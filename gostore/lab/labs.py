@@ -7,16 +7,21 @@ Its ``lab.toml`` looks like this::
     kind = "protocol"        # or "class", the default
     slot = "placement"       # if the class also fits a policy slot of the store
     seeds = 20               # the number of seeds that a submission is graded with
+
+The ``checks.py`` of a protocol lab also declares ``SPECIFICATION = gs.Specification(...)``, without a class: the nodes,
+requests, fault budget and safety property of the lab's game and searches. An optional ``NOT_SPECIFIED`` names, in a
+phrase, what the lab requires beyond that property.
 """
 
 from __future__ import annotations
 
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
+from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.checks import Check, checks_of, place_in
 from gostore.materials import folder
@@ -40,6 +45,10 @@ class Lab:
     checks: tuple[Check, ...]
     kind: str = "class"
     seeds: int = 1
+    specification: Specification | None = field(default=None, compare=False)
+    """The scenario and the safety property that ``checks.py`` declares, without a class, or None."""
+    not_specified: str = ""
+    """What the lab requires beyond the property of ``specification``, such as a time limit."""
 
     @property
     def name(self) -> str:
@@ -115,12 +124,30 @@ def load_lab(folder: Path, name: str) -> Lab:
         raise NotFound(f"there is no lab {name!r} in {folder}; the labs are {names or 'none'}")
     lab = folder / matches[0]
     about = _about(lab / "lab.toml")
-    checks = tuple(checks_of(load_module(lab, "checks")))
+    module = load_module(lab, "checks")
+    checks = tuple(checks_of(module))
     if (lab / "hidden.py").is_file():
         checks += tuple(checks_of(load_module(lab, "hidden"), hidden=True))
     if not any(check.points > 0 for check in checks):
         raise BadRequest(f"{lab / 'checks.py'}: no function is marked with @check(points=1, hint=...) or more points")
-    return Lab(lab, about["title"], about["slot"], about["class_name"], checks, about["kind"], about["seeds"])
+    settings = about["title"], about["slot"], about["class_name"], checks, about["kind"], about["seeds"]
+    return Lab(lab, *settings, *_declared_specification(module))
+
+
+def _declared_specification(checks: ModuleType) -> tuple[Specification | None, str]:
+    """Return ``SPECIFICATION`` and ``NOT_SPECIFIED`` of a lab's ``checks.py``, or ``(None, "")`` if it has none.
+
+    A lab may use these names for values of its own, which are ignored. Raises :class:`BadRequest`.
+    """
+    specification = getattr(checks, "SPECIFICATION", None)
+    if not isinstance(specification, Specification):
+        return None, ""
+    if specification.protocol is not None:
+        raise BadRequest(f"{checks.__file__}: SPECIFICATION names a class; leave it out, as the student supplies it")
+    not_specified = getattr(checks, "NOT_SPECIFIED", "")
+    if not isinstance(not_specified, str):
+        raise BadRequest(f"{checks.__file__}: expected NOT_SPECIFIED = a text")
+    return specification, not_specified
 
 
 def _about(file: Path) -> dict[str, Any]:
