@@ -1,8 +1,8 @@
 """Encodes a counterexample as a replay token, and steps through, shortens and describes counterexamples.
 
 Message and state numbers are valid only within one search. A token therefore identifies a message as the j-th that its
-sender sent, and a timer as the i-th of its node's pending timers. It contains names, numbers and hashes of the classes,
-but never code.
+sender sent, and a timer as the i-th of its node's pending timers. It contains the specification of the search and
+hashes of the classes, but never code; see :mod:`gostore.explore.token_properties`.
 """
 
 from __future__ import annotations
@@ -11,11 +11,12 @@ import contextlib
 import copy
 import hashlib
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, fields
-from typing import Any, Final, Self
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final, Self
 
 import msgpack
 
+from gostore.check.specification import Specification
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
@@ -23,13 +24,19 @@ from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step,
 from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import embed_packed, pack, unpack, unpack_embedded
 
+if TYPE_CHECKING:
+    from gostore.explore.search_config import Setup
+
 PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
 _START: Final = Event("start")
+_ARGUMENT_OF: Final = {"always": "always", "check": "check", "waits": "check"}
+"""Maps a kind of violation to the argument that gives the violated property."""
 
 TokenStep = tuple[str, int, Any, int]
 """A step in the search-independent form that a replay token stores: (kind, node, what, cut)."""
@@ -52,13 +59,52 @@ class Token:
     what: str
     kind: str
     classes: dict[str, str]
-    """Maps a node name to the hash of its class. The key ``""`` stands for all nodes that are not listed."""
+    """Maps each node name to the hash of its class, in the order of the nodes."""
+    properties: TokenProperties = field(default_factory=TokenProperties)
+
+    @classmethod
+    def of(cls, config: Setup, rules: Rules, steps: Iterable[Step], what: str, kind: str) -> Self:
+        """Create the token for an execution of ``rules``. ``what`` and ``kind`` describe its violation, or are ""."""
+        classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
+        return cls(
+            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
+            config.check if isinstance(config.check, str) else None, encode_steps(rules, steps), what, kind, classes,
+            TokenProperties.of(config.spec),
+        )  # fmt: skip
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of the nodes."""
+        return tuple(self.classes)
+
+    def specification(self, given: Specification) -> Specification:
+        """Return the specification of the search, with the classes and the user's code that ``given`` supplies.
+
+        The nodes, channels and requests are the token's. A property of ``given`` replaces the stored one. Raises
+        :class:`BadRequest`, with the name of what is missing, if ``given`` lacks the property that is violated.
+        """
+        ask = {client[0].client: [(one.kind, *one.args) for one in client] for client in self.asks if client}
+        spec = self.properties.completed(given, self.check).replace(nodes=self.names, channels=self.channels, ask=ask)
+        missing = self.properties.missing(spec)
+        # The tokens of earlier releases store no names, but their kind of violation shows what the search had.
+        if self.kind == "always" and spec.always is None:
+            missing.setdefault("always", "an invariant")
+        elif self.kind in ("check", "waits") and spec.check is None:
+            missing.setdefault("check", "a user-defined model or check of deliveries")
+        if "initial" in missing or _ARGUMENT_OF.get(self.kind) in missing:
+            raise BadRequest(f"this token contains no code, and its search had {describe_missing(missing)}")
+        return spec
 
     def __str__(self) -> str:
         asks = [
             [[ask.client, ask.node, ask.kind, embed_packed(pack(ask.args))] for ask in client] for client in self.asks
         ]
-        wire = [getattr(self, item.name) if item.name != "asks" else asks for item in fields(self)]
+        wire: list[Any] = [
+            self.nodes, self.channels, self.network, self.answers, asks, self.check, self.steps, self.what, self.kind,
+            self.classes,
+        ]  # fmt: skip
+        if properties := self.properties.to_wire():
+            wire.append(properties)
         return replay_token.text_of(msgpack.packb(wire), PREFIX)
 
     @classmethod
@@ -70,13 +116,17 @@ class Token:
         try:
             data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
             wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
-            nodes, channels, network, answers, asks, check, steps, what, kind, classes = wire
+            nodes, channels, network, answers, asks, check, steps, what, kind, classes, *more = wire
             requests = tuple(
                 tuple(PlannedRequest(a, b, c, tuple(unpack_embedded(args))) for a, b, c, args in client)
                 for client in asks
             )
             parsed_steps = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
-            return cls(int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes))
+            properties = TokenProperties.from_wire(dict(*more))
+            return cls(
+                int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes),
+                properties,
+            )  # fmt: skip
         except (ValueError, TypeError, msgpack.UnpackException) as error:
             raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
 

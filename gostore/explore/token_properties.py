@@ -1,0 +1,117 @@
+"""The properties of a specification in the form that a replay token stores.
+
+A token contains no code. It stores plain values as they are, and a user's model, check of deliveries or invariant by
+name, so that a replay can ask for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, fields
+from typing import Any, Final, Self
+
+from gostore.check.deliveries import Delivered
+from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
+from gostore.check.specification import Specification
+from gostore.protocol.values import pack, short, unpack_foreign
+
+_MODELS_OWN: Final = b""
+"""The stored form of ``initial=MODELS_OWN``. No packed value is empty."""
+
+
+@dataclass(frozen=True, slots=True)
+class TokenProperties:
+    """The properties of a search, apart from the name of a built-in check. None means that the search had none.
+
+    ``model``, ``delivery_check`` and ``invariant`` are the names of the user's code. ``initial`` is the packed initial
+    value; if that value cannot be packed, ``initial_text`` describes it instead.
+    """
+
+    model: str | None = None
+    delivery_check: str | None = None
+    invariant: str | None = None
+    peek: str | None = None
+    kinds: Mapping[str, str | None] | None = None
+    initial: bytes | None = None
+    initial_text: str | None = None
+
+    @classmethod
+    def of(cls, spec: Specification) -> Self:
+        """Return the stored form of the properties of ``spec``."""
+        own_check = None if spec.check is None or isinstance(spec.check, str) else spec.check_name
+        is_of_deliveries = isinstance(spec.check, Delivered)
+        initial = _packed(spec.initial)
+        return cls(
+            model=None if is_of_deliveries else own_check,
+            delivery_check=own_check if is_of_deliveries else None,
+            invariant=spec.invariant_name or None,
+            peek=spec.peek,
+            kinds=dict(spec.kinds) if spec.kinds else None,
+            initial=initial,
+            initial_text=short(spec.initial) if initial is None and spec.initial is not FROM_HISTORY else None,
+        )
+
+    def to_wire(self) -> dict[str, Any]:
+        """Return the fields that are set, as plain values."""
+        return {name: value for name, value in asdict(self).items() if value is not None}
+
+    @classmethod
+    def from_wire(cls, wire: Any) -> Self:
+        """Decode the result of :meth:`to_wire`. Raises ``TypeError`` or ``ValueError`` if it is malformed."""
+        stored = cls(**wire)
+        for item in fields(stored):
+            expected = {"kinds": dict, "initial": bytes}.get(item.name, str)
+            if not isinstance(getattr(stored, item.name), expected | None):
+                raise TypeError(f"{item.name} is not of type {expected.__name__}")
+        stored._initial_value()
+        return stored
+
+    def _initial_value(self) -> Any:
+        if self.initial is None:
+            return FROM_HISTORY
+        return MODELS_OWN if self.initial == _MODELS_OWN else unpack_foreign(self.initial)
+
+    def completed(self, given: Specification, builtin_check: str | None) -> Specification:
+        """Return ``given`` with the stored value of each property that it leaves out.
+
+        ``builtin_check`` is the token's built-in check. ``initial`` and ``kinds`` belong to the stored check, so they
+        are not applied to a different built-in check.
+        """
+        check = builtin_check if given.check is None else given.check
+        changes: dict[str, Any] = {"check": check}
+        if check is not None and (check == builtin_check or not isinstance(check, str)):
+            changes["kinds"] = self.kinds if given.kinds is None else given.kinds
+            changes["initial"] = self._initial_value() if given.initial is FROM_HISTORY else given.initial
+        if given.always is not None and given.peek is None:
+            changes["peek"] = self.peek
+        return given.replace(**changes)
+
+    def missing(self, spec: Specification) -> dict[str, str]:
+        """Map each argument that the search had and ``spec`` lacks to its description, such as "the model Stack"."""
+        missing = {}
+        if spec.check is None and self.model is not None:
+            missing["check"] = f"the model {self.model}"
+        if spec.check is None and self.delivery_check is not None:
+            missing["check"] = f"the check of deliveries {self.delivery_check}"
+        if spec.initial is FROM_HISTORY and self.initial_text is not None:
+            missing["initial"] = f"the initial value {self.initial_text}"
+        if spec.always is None and self.invariant is not None:
+            missing["always"] = f"the invariant {self.invariant}"
+        return missing
+
+
+def describe_missing(missing: Mapping[str, str]) -> str:
+    """Describe the result of :meth:`TokenProperties.missing`, and name the arguments that supply it."""
+    return f"{' and '.join(missing.values())}: pass {' and '.join(f'{argument}=' for argument in missing)}"
+
+
+def _packed(initial: Any) -> bytes | None:
+    """Pack an initial value. Return None for the default, and for a value that would not be restored exactly."""
+    if initial is FROM_HISTORY or initial is MODELS_OWN:
+        return _MODELS_OWN if initial is MODELS_OWN else None
+    try:
+        data = pack(initial)
+    except (TypeError, ValueError):
+        return None
+    # The repr reveals a subclass at any depth, such as a named tuple, which would come back as a plain value.
+    return data if repr(unpack_foreign(data)) == repr(initial) else None
