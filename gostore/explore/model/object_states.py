@@ -6,23 +6,33 @@ numbers and serializable values, so it can run in a separate process, as it does
 
 from __future__ import annotations
 
+import functools
 import random
 import types
-from collections.abc import Callable, Mapping
-from enum import Enum
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.fast_copy import FastCopier
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
+from gostore.explore.model.hidden_state import (
+    Namespace,
+    ReachableVariables,
+    Unset,
+    is_immutable,
+    is_special,
+    modules_of,
+)
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.explore.model.state_copy import Constants, UncomparableValue, attribute_at_fault, key_of
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Action, Core, Failed, Note, Write
+from gostore.usercode.literals import is_plain
 
 CLOCK: Final = ("me", "now")
 NAMES: Final = ("me", "names")
+IMPORT: Final = "import"
 
 NODES_MAX: Final = 16
 
@@ -31,7 +41,8 @@ class HiddenStateFound(Exception):
     """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
 
     ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`NAMES` (the counter of unique random IDs in
-    :class:`FixedRandom`), a global variable ``("", name)`` or a class attribute ``(class, name)``.
+    :class:`FixedRandom`), ``(IMPORT, module)`` for a module that a callback imports, or ``(namespace, name)`` for a
+    variable (see :mod:`gostore.explore.model.hidden_state`).
     """
 
     def __init__(self, what: tuple[str, str]) -> None:
@@ -105,6 +116,12 @@ class LocalCallbacks:
         self._named = 0
         self._states: list[tuple[_NodeInstance, FrozenState]] = []
         self._numbers: dict[Any, int] = {}
+        self._constant_values: dict[Any, int] = {}
+        self._constants_of = functools.cache(self._number_constants)
+
+    def _number_constants(self, instance: _NodeInstance) -> int:
+        """Return a number that is equal for incarnations whose constant variables have equal values."""
+        return self._constant_values.setdefault(instance.constant_values, len(self._constant_values))
 
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
@@ -130,27 +147,27 @@ class LocalCallbacks:
 
         ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
         """
-        surroundings, frozen = self._states[app]
-        core = surroundings.core
-        if surroundings.holds is not frozen:
-            surroundings.thaw(frozen)
-        surroundings.holds = None
+        instance, frozen = self._states[app]
+        core = instance.core
+        if instance.holds is not frozen:
+            instance.thaw(frozen)
+        instance.holds = None
         core.saved, core.life, core.failed = saved, life, False
-        self._answers.names = surroundings.names
-        self._begin(surroundings.node, clock_s)
+        self._answers.names = instance.names
+        self._begin(instance.node, clock_s)
         event: Callable[..., list[Action]] = getattr(core, callback)
-        return self._finish(surroundings, event(*args))
+        return self._finish(instance, event(*args))
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
         first = self.start(node, core.name, core.peers, life, saved, 0.0)
         if first.app < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
-        surroundings = self._states[first.app][0]
-        surroundings.holds = None
+        instance = self._states[first.app][0]
+        instance.holds = None
         theirs = _NodeInstance(node, core, self._shared, self._answers)
-        surroundings.take(theirs)
-        return self._remember(surroundings)
+        instance.take(theirs)
+        return self._remember(instance)
 
     def _begin(self, node: int, clock_s: float) -> None:
         self._clock_s = clock_s
@@ -163,32 +180,32 @@ class LocalCallbacks:
             raise HiddenStateFound(CLOCK)
         return self._clock_s
 
-    def _finish(self, surroundings: _NodeInstance, actions: list[Action]) -> CallbackResult:
-        core = surroundings.core
+    def _finish(self, instance: _NodeInstance, actions: list[Action]) -> CallbackResult:
+        core = instance.core
         if self._answers.names["next"] != self._named and NAMES not in self._shared:
             raise HiddenStateFound(NAMES)
         batches = [_checked(actions)]
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
-        return CallbackResult(-1 if core.failed else self._remember(surroundings), batches)
+        return CallbackResult(-1 if core.failed else self._remember(instance), batches)
 
-    def _remember(self, surroundings: _NodeInstance) -> int:
-        surroundings.compare()
+    def _remember(self, instance: _NodeInstance) -> int:
+        instance.compare()
         try:
-            frozen = surroundings.freeze()
-            number = surroundings.numbers.get(frozen)
+            frozen = instance.freeze()
+            number = instance.numbers.get(frozen)
             if number is None:
-                key = surroundings.node, key_of(surroundings.state())
+                key = instance.node, self._constants_of(instance), key_of(instance.state())
                 number = self._numbers.get(key)
                 if number is None:
                     number = self._numbers[key] = len(self._states)
-                    self._states.append((surroundings, frozen))
-                surroundings.numbers[frozen] = number
+                    self._states.append((instance, frozen))
+                instance.numbers[frozen] = number
             stored = self._states[number]
-            if stored[0] is surroundings and stored[1] == frozen:
-                surroundings.holds = stored[1]
+            if stored[0] is instance and stored[1] == frozen:
+                instance.holds = stored[1]
         except UncomparableValue as error:
-            raise PolicyError(surroundings.explain(error)) from None
+            raise PolicyError(instance.explain(error)) from None
         return number
 
     def acts(
@@ -202,13 +219,20 @@ class LocalCallbacks:
         """Return the object's attributes in the state ``app``, as pairs of name and shortened value."""
         return attributes_of(self.view(app, saved, life))
 
+    def has_variables(self, app: int) -> bool:
+        """Return whether the state ``app`` includes variables outside the object, such as class attributes."""
+        return self._states[app][0].has_variables
+
     def view(self, app: int, saved: bytes | None, life: int) -> Any:
-        """Return a copy of the user's object in the state ``app``, for reading only."""
-        surroundings, frozen = self._states[app]
+        """Return a copy of the user's object in the state ``app``, for reading only.
+
+        If :meth:`has_variables`, the copy is valid only until the next callback or view of the same node.
+        """
+        instance, frozen = self._states[app]
         core = object.__new__(Core)
-        vars(core).update(vars(surroundings.core), saved=saved, life=life)
+        vars(core).update(vars(instance.core), saved=saved, life=life)
         core.me = type(core.me)(core)
-        core.app = surroundings.copy(frozen, core)
+        core.app = instance.copy(frozen, core)
         return core.app
 
 
@@ -225,10 +249,12 @@ FrozenState = tuple[bool, bytes]
 
 
 class _NodeInstance:
-    """One incarnation of a node during a search: its object, and its module's global variables and class attributes.
+    """One incarnation of a node during a search: its object, and the variables outside it that its code can reach.
 
-    ``holds`` is the frozen state that the live object currently equals, if known. ``numbers`` maps frozen states to
-    their state numbers. ``names`` holds the node's counter of unique random IDs.
+    Variables with mutable values, and those in ``changing``, are part of every state. The others are assumed to be
+    constant, which :meth:`compare` verifies after each callback. ``holds`` is the frozen state that the live object
+    currently equals, if known. ``numbers`` maps frozen states to their state numbers. ``names`` holds the node's
+    counter of unique random IDs.
     """
 
     def __init__(self, node: int, core: Core, changing: set[tuple[str, str]], answers: FixedRandom) -> None:
@@ -239,61 +265,87 @@ class _NodeInstance:
         self._quick = FastCopier(core)
         self.holds: FrozenState | None = None
         self.numbers: dict[FrozenState, int] = {}
-        self._scopes = _scopes_of(type(core.app))
-        self._fixed: list[tuple[str, Mapping[str, Any], str, Any]] = []
         self.names = answers.names
-        self._changing: list[tuple[Any, str]] = [(self.names, "next")] if NAMES in changing else []
-        self._sizes: list[tuple[str, Mapping[str, Any], int]] = []
-        for owner, holder in self._scopes.items():
-            names = _names_of(holder)
-            for name, value in list(names.items()):
-                if name.startswith("__") or isinstance(value, _CODE):
-                    continue
-                if (owner, name) in changing or not (_is_fixed(value) or self._is_foreign(value)):
-                    self._changing.append((holder, name))
-                else:
-                    self._fixed.append((owner, names, name, value))
-            self._changing += [
-                (holder, name) for of, name in sorted(changing) if of == owner and names.get(name) is None
-            ]
-            self._sizes.append((owner, names, len(names)))
+        self._modules = modules_of(type(core.app))
+        self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
+        for kind, name in sorted(changing):
+            if kind == IMPORT and self._modules is not None:
+                self._modules.find(name, fromlist=["*"])
+        self._loaded_count = len(self._loaded)
+        reachable = ReachableVariables(type(core.app), self._loaded.values(), changing)
+        self._definitions = reachable.definitions
+        for definition in self._definitions.values():
+            self._constants.place_of(definition)
+        self._changing: dict[tuple[str, str], Namespace] = {}
+        if NAMES in changing:
+            self._changing[NAMES[0], "next"] = Namespace(NAMES[0], self.names, self.names)
+        self._fixed: list[tuple[Mapping[str, Any], str, Any, str]] = []
+        for namespace, name in reachable.variables:
+            value = namespace.values.get(name)
+            if (namespace.label, name) in changing or self._may_change(namespace, name, value):
+                self._track(namespace, name)
+            else:
+                self._fixed.append((namespace.values, name, value, namespace.label))
+        self._sizes = [(namespace.values, set(namespace.values), namespace.label)
+                       for namespace in reachable.namespaces.values()]  # fmt: skip
+        self.constant_values = tuple(
+            (label, name, key_of(value)) for _, name, value, label in self._fixed if is_plain(value)
+        )
+        """The values of the constant variables. Two incarnations may differ in them, if ``on_start`` assigns them."""
 
-    def _is_foreign(self, value: Any) -> bool:
-        """Return whether the value of a global variable or class attribute cannot be copied, as with library objects.
+    def _may_change(self, namespace: Namespace, name: str, value: Any) -> bool:
+        """Return whether a variable's value can change in place. Raises :class:`PolicyError` if it cannot be copied.
 
-        The search notices when such a variable is rebound, but not when its value is modified in place.
+        A library object that cannot be copied, such as a lock, is assumed to hold no state of the protocol.
         """
+        if is_immutable(value):
+            return False
         try:
             self.test(value)
-        except UncomparableValue:
-            return True
-        return False
+        except UncomparableValue as error:
+            if isinstance(value, Iterator | Collection) or type(value) in self._definitions.values():
+                raise PolicyError(_cannot_copy(f"{namespace.label}.{name}", type(value).__name__, error)) from None
+            return False
+        return True
+
+    def _track(self, namespace: Namespace, name: str) -> None:
+        if namespace.is_shared:
+            raise PolicyError(
+                f"{namespace.label}.{name} can change, and all nodes share its module, which cannot be loaded twice; "
+                "the search must copy a node's state, so keep this value in an attribute of the node"
+            )
+        self._changing[namespace.label, name] = namespace
+
+    @property
+    def has_variables(self) -> bool:
+        """Whether the node's state includes variables outside its object."""
+        return bool(self._changing)
 
     def compare(self) -> None:
-        """Raise :class:`HiddenStateFound` if a callback has added or rebound a variable that the search does not track.
+        """Raise :class:`HiddenStateFound` if a callback has changed something that was assumed to be constant.
 
-        This applies to the global variables and class attributes of the protocol's module.
+        It may have assigned, deleted or added a variable, or imported another of the user's modules.
         """
-        for owner, names, name, value in self._fixed:
-            if names.get(name) is not value:
-                raise HiddenStateFound((owner, name))
-        for index, (owner, names, size) in enumerate(self._sizes):
-            if len(names) != size:
-                known = {name for of, _, name, _ in self._fixed if of == owner}
-                known |= {name for holder, name in self._changing if holder is self._scopes[owner]}
-                for name, value in names.items():
-                    if name not in known and not name.startswith("__") and not isinstance(value, _CODE):
-                        raise HiddenStateFound((owner, name))
-                self._sizes[index] = owner, names, len(names)
+        for values, name, value, label in self._fixed:
+            if values.get(name, Unset) is not value:
+                raise HiddenStateFound((label, name))
+        for values, known, label in self._sizes:
+            if len(values) != len(known):
+                for name in values:
+                    if name not in known and not is_special(name) and (label, name) not in self._changing:
+                        raise HiddenStateFound((label, name))
+        if len(self._loaded) != self._loaded_count:
+            raise HiddenStateFound((IMPORT, list(self._loaded)[self._loaded_count]))
 
     def freeze(self) -> FrozenState:
         quick = None if self._changing else self._quick.freeze()
         return (False, self._constants.freeze(self.state())) if quick is None else (True, quick)
 
     def state(self) -> Any:
-        """Return the user's object, paired with the values of any tracked global variables and class attributes."""
-        changing = [_names_of(holder).get(name) for holder, name in self._changing]
-        return (self.core.app, changing) if changing else self.core.app
+        """Return the user's object, paired with the values of the tracked variables if there are any."""
+        if not self._changing:
+            return self.core.app
+        return self.core.app, {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
 
     def test(self, value: Any) -> None:
         """Raise :class:`UncomparableValue` if ``value`` cannot be copied and compared as part of a state."""
@@ -307,83 +359,54 @@ class _NodeInstance:
         attribute = attribute_at_fault(attributes, self.test)
         where = f"{type(app).__name__}.{attribute}" if attribute else type(app).__name__
         kind = type(attributes[attribute]).__name__ if attribute else error.kind
-        return (
-            f"{where} holds a {kind}, which cannot be copied ({error}), but the search must copy a node's state: "
-            "store only plain values, lists, sets, dictionaries and instances of your own classes there"
-        )
+        return _cannot_copy(where, kind, error)
 
     def thaw(self, frozen: FrozenState) -> None:
         quick, data = frozen
-        if quick:
-            self.core.app = self._quick.thaw(data)
-        else:
-            self._set(self._constants.thaw(data))
+        self.core.app = self._quick.thaw(data) if quick else self._install(self._constants.thaw(data))
 
-    def _set(self, state: Any) -> None:
-        if self._changing:
-            state, values = state
-            for (holder, name), value in zip(self._changing, values, strict=True):
-                if isinstance(holder, type):
-                    setattr(holder, name, value)
-                else:
-                    holder[name] = value
-        self.core.app = state
+    def _install(self, state: Any) -> Any:
+        """Assign the tracked variables their values in ``state``, and return its object."""
+        if not self._changing:
+            return state
+        app, values = state
+        for key, namespace in self._changing.items():
+            namespace.assign(key[1], values.get(key, Unset))
+        return app
 
     def take(self, other: _NodeInstance) -> None:
-        """Copy the state of ``other``, which is a separately loaded instance of the same class, into this one."""
-        frozen = other._constants.freeze(other.state())
-        here = {name: value for scope in self._scopes.values() for name, value in _names_of(scope).items()}
-        constants = [self._own(value, here) for value in other._constants.found[2:]]
-        state = Constants.thawed(frozen, [self.core, self.core.me, *constants])
-        self._set(state)
+        """Copy the state of ``other``, which is a separately loaded instance of the same class, into this one.
 
-    def _own(self, value: Any, here: Mapping[str, Any]) -> Any:
-        """Map a class, function or random generator from another load of the protocol's module to its counterpart here.
-
-        ``here`` holds this load's definitions by name. A value without a counterpart is returned unchanged.
+        Raises :class:`HiddenStateFound` if the two differ in something that is assumed to be constant.
         """
-        if isinstance(value, random.Random):
-            return self._constants.found[2]
-        if isinstance(value, type | types.FunctionType) and value.__name__ in here:
-            same = here[value.__name__]
-            return same if getattr(same, "__qualname__", "") == value.__qualname__ else value
-        return value
+        for name in other._loaded.keys() - self._loaded.keys():
+            raise HiddenStateFound((IMPORT, name))
+        for label, name, *_ in sorted({*self.constant_values} ^ {*other.constant_values}, key=repr):
+            raise HiddenStateFound((label, name))
+        for key in sorted(self._changing.keys() ^ other._changing.keys()):
+            raise HiddenStateFound(key)
+        frozen = other._constants.freeze(other.state())
+        labels = {id(definition): label for label, definition in other._definitions.items()}
+        constants = [
+            self._constants.found[2]
+            if isinstance(value, random.Random)
+            else self._definitions.get(labels.get(id(value), ""), value)
+            for value in other._constants.found[2:]
+        ]
+        self.core.app = self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]))
 
     def copy(self, frozen: FrozenState, core: Core) -> Any:
+        """Return a copy of the object in a state, and give the node's tracked variables their values in that state."""
         quick, data = frozen
         if quick:
             return self._quick.thaw(data, core)
-        state = self._constants.thaw(data, core)
-        return state[0] if self._changing else state
+        if self._changing:
+            self.holds = None
+        return self._install(self._constants.thaw(data, core))
 
 
-_CODE: Final = (type, types.FunctionType, types.BuiltinFunctionType, types.ModuleType, property, classmethod,
-                staticmethod, types.MemberDescriptorType, types.GetSetDescriptorType)  # fmt: skip
-_LIBRARIES: Final = frozenset({"gostore", "typing", "__future__", "re", "functools"})
-"""Objects whose types come from these packages are assumed to be immutable."""
-_FIXED: Final = (bool, int, float, str, bytes, type(None), Enum)
-
-
-def _is_fixed(value: Any) -> bool:
-    if isinstance(value, tuple | frozenset):
-        return all(map(_is_fixed, value))
-    if isinstance(value, types.MethodType | types.BuiltinMethodType):
-        return _is_fixed(value.__self__)
-    return isinstance(value, _FIXED) or type(value).__module__.partition(".")[0] in _LIBRARIES
-
-
-def _names_of(holder: Any) -> Mapping[str, Any]:
-    return vars(holder) if isinstance(holder, type) else holder
-
-
-def _scopes_of(cls: type) -> dict[str, Any]:
-    """Return the namespaces of the module of ``cls``: its globals under ``""``, and each of its classes by name."""
-    functions = [
-        value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, types.FunctionType)
-    ]
-    scope = functions[0].__globals__ if functions else {}
-    scopes: dict[str, Any] = {"": scope}
-    for value in scope.values():
-        if isinstance(value, type) and value.__module__ == scope.get("__name__") and not issubclass(value, Enum):
-            scopes[value.__qualname__] = value
-    return scopes
+def _cannot_copy(where: str, kind: str, error: UncomparableValue) -> str:
+    return (
+        f"{where} holds a {kind}, which cannot be copied ({error}), but the search must copy a node's state: "
+        "store only plain values, lists, sets, dictionaries and instances of your own classes there"
+    )

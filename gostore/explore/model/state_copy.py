@@ -93,10 +93,13 @@ class _Freezer(pickle.Pickler):
         if isinstance(value, types.FunctionType):
             if value is constant:
                 return NotImplemented
-            if value.__closure__ is None or value.__module__.startswith("gostore."):
+            if self._constants.has(value) or not _holds_values(value):
                 return constant, (self._constants.place_of(value),)
             bare = _FunctionCode.of(value, self._constants)
-            return _function, (bare, value.__defaults__, value.__kwdefaults__, value.__closure__)
+            parts = (bare, value.__name__, value.__defaults__, value.__kwdefaults__, value.__closure__)
+            return _function, parts, vars(value) or None
+        if _is_bound_builtin(value):
+            return NotImplemented
         if isinstance(value, types.CellType):
             try:
                 return types.CellType, (), value.cell_contents, None, None, _fill
@@ -105,6 +108,20 @@ class _Freezer(pickle.Pickler):
         if isinstance(value, _SHARED) or self._constants.has(value):
             return constant, (self._constants.place_of(value),)
         return NotImplemented
+
+
+def _holds_values(function: types.FunctionType) -> bool:
+    """Return whether a function carries values of its own: a closure, or defaults computed at run time."""
+    if str(function.__module__).startswith("gostore."):
+        return False
+    is_made_at_run_time = "<" in function.__qualname__
+    has_defaults = bool(function.__defaults__ or function.__kwdefaults__ or vars(function))
+    return function.__closure__ is not None or (is_made_at_run_time and has_defaults)
+
+
+def _is_bound_builtin(value: Any) -> bool:
+    """Return whether a value is a method of a built-in object, such as ``items.append``, which is copied with it."""
+    return isinstance(value, types.BuiltinMethodType) and not isinstance(value.__self__, types.ModuleType | type | None)
 
 
 class _Thawer(pickle.Unpickler):
@@ -144,8 +161,8 @@ class _FunctionCode:
         return bare
 
 
-def _function(bare: _FunctionCode, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
-    function = types.FunctionType(bare.code, bare.globals, None, defaults, closure)
+def _function(bare: _FunctionCode, name: str, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
+    function = types.FunctionType(bare.code, bare.globals, name, defaults, closure)
     function.__kwdefaults__ = keyword_defaults
     return function
 
@@ -182,6 +199,8 @@ class _Keys:
             return "tuple", *[self.of(item, depth) for item in value]
         if kind is set or kind is frozenset:
             return kind.__name__, *sorted([_Keys().of(item, depth) for item in value], key=repr)
+        if kind is types.BuiltinMethodType and _is_bound_builtin(value):
+            return "method", value.__name__, self.of(value.__self__, depth)
         if isinstance(value, _SHARED):
             return "same", getattr(value, "__qualname__", kind.__name__)
         if isinstance(value, enum.Enum):
@@ -200,9 +219,10 @@ class _Keys:
             yield from (value.number, value.answered)
             return
         if isinstance(value, types.FunctionType):
-            yield value.__code__.co_qualname if hasattr(value.__code__, "co_qualname") else value.__qualname__
-            yield value.__code__.co_firstlineno
-            for part in (value.__defaults__, value.__kwdefaults__, *(value.__closure__ or ())):
+            code = value.__code__  # Two lambdas on one line differ in their columns.
+            yield from (code.co_qualname, code.co_firstlineno, code.co_linetable)
+            own = tuple(item for item in vars(value).items() if not item[0].startswith("__"))
+            for part in (value.__defaults__, value.__kwdefaults__, own, *(value.__closure__ or ())):
                 yield self.of(part, depth)
             return
         if isinstance(value, types.CellType):

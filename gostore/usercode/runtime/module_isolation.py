@@ -55,7 +55,8 @@ class IsolatedModules:
         """
         self._assigned: set[str] | None = None
         """The attribute names that the program's source assigns, computed when the first module needs them."""
-        self._made: dict[str, types.ModuleType] = {}
+        self.loaded: dict[str, types.ModuleType] = {}
+        """The node's copies of the user's modules, by name, in the order in which it imported them."""
         self._loading = 0
         """The nesting depth of the module loads in progress."""
 
@@ -76,10 +77,10 @@ class IsolatedModules:
         return self._load(full if fromlist else module.__name__) if is_own(full) else module
 
     def _load(self, name: str) -> types.ModuleType:
-        if name in self._made:
-            return self._made[name]
+        if name in self.loaded:
+            return self.loaded[name]
         original = sys.modules[name]
-        module = self._made[name] = types.ModuleType(name)
+        module = self.loaded[name] = types.ModuleType(name)
         scope = vars(module)
         scope.update({key: value for key, value in vars(original).items() if key in _ABOUT})
         around = {**vars(builtins), **UNCOUNTED, "print": self._note, "__import__": self.find}
@@ -102,7 +103,7 @@ class IsolatedModules:
                 exec(code, scope, _Names(scope, original))
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded
             self._note(f"{name} cannot be loaded twice, so all nodes share it: {type(error).__name__}: {error}")
-            self._made[name] = original
+            self.loaded[name] = original
             for forgive in on_shared:
                 forgive(error)
             return original
@@ -156,8 +157,8 @@ class IsolatedModules:
         """Wrap ``function`` to run with the node's modules in ``sys.modules``, where pickle looks for classes."""
 
         def call(*args: Any, **options: Any) -> Any:
-            before = {name: sys.modules[name] for name in self._made}
-            sys.modules.update(self._made)
+            before = {name: sys.modules[name] for name in self.loaded}
+            sys.modules.update(self.loaded)
             try:
                 return function(*args, **options)
             finally:

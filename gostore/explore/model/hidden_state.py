@@ -1,0 +1,233 @@
+"""Finds the variables outside a protocol object in which a node can keep state, so that a search can copy them too.
+
+These are global variables and class attributes in the protocol's module and in the user's other modules, and the
+default arguments, attributes and closure variables of their functions. If the search did not restore them with each
+state, a change in one branch would leak into the others. Only variables that the protocol's code can reach are listed.
+"""
+
+from __future__ import annotations
+
+import functools
+import sys
+import types
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from enum import Enum
+from typing import Any, Final, NamedTuple, cast
+
+from gostore.usercode.free_names import names_in
+from gostore.usercode.module_origin import is_own
+from gostore.usercode.runtime.environment import ProtocolEnvironment
+from gostore.usercode.runtime.module_isolation import IsolatedModules
+
+DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, classmethod, staticmethod,
+                      functools.cached_property, functools._lru_cache_wrapper, types.MemberDescriptorType,
+                      types.GetSetDescriptorType)  # fmt: skip
+"""The types of values that are code. A variable that holds one changes only if it is assigned again."""
+
+_IMMUTABLE: Final = (bool, int, float, complex, str, bytes, range, type(None), Enum)
+_LIBRARIES: Final = frozenset({"gostore", "typing", "types", "__future__", "re", "logging", "struct", "_struct"})
+"""Objects whose types come from these packages are assumed to hold no state of the protocol."""
+
+_ANY_GLOBAL: Final = frozenset({"globals", "eval", "exec"})
+_ANY_ATTRIBUTE: Final = frozenset({"getattr", "setattr", "vars", "__dict__"})
+"""Code that uses one of these names can reach a variable without naming it."""
+
+
+class Unset:
+    """The value of a variable that does not exist. The class itself is the value, so that copies keep its identity."""
+
+
+class _Attributes(Mapping[str, Any]):
+    """The attributes ``names`` of a function or closure cell, as a mapping."""
+
+    def __init__(self, holder: Any, *names: str) -> None:
+        self._holder, self._names = holder, names
+
+    def __getitem__(self, name: str) -> Any:
+        try:
+            return getattr(self._holder, name)
+        except ValueError:  # an empty cell
+            raise KeyError(name) from None
+
+    def __iter__(self) -> Iterator[str]:
+        return (name for name in self._names if name in self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+class Namespace(NamedTuple):
+    """A module's globals, a class, or a part of a function.
+
+    ``label`` identifies it in every load of the protocol. ``values`` is a live view of its variables. ``is_shared`` is
+    true for a module that could not be loaded separately for each node.
+    """
+
+    label: str
+    holder: Any
+    values: Mapping[str, Any]
+    is_shared: bool = False
+
+    def assign(self, name: str, value: Any) -> None:
+        """Set a variable, or delete it if ``value`` is :class:`Unset`."""
+        if isinstance(self.holder, dict):
+            if value is Unset:
+                self.holder.pop(name, None)
+            else:
+                self.holder[name] = value
+        elif value is not Unset:
+            setattr(self.holder, name, value)
+        elif name in self.values:
+            delattr(self.holder, name)
+
+
+def is_immutable(value: Any) -> bool:
+    """Return whether a value cannot change in place, so that only an assignment to its variable changes the state."""
+    if isinstance(value, tuple | frozenset):
+        return all(map(is_immutable, value))
+    if isinstance(value, types.MethodType | types.BuiltinMethodType):
+        return is_immutable(value.__self__)
+    if isinstance(value, functools.partial):
+        return is_immutable((value.func, *value.args, *value.keywords.values()))
+    if isinstance(value, Iterator | types.SimpleNamespace):
+        return False
+    return isinstance(value, (*_IMMUTABLE, *DEFINITIONS)) or type(value).__module__.partition(".")[0] in _LIBRARIES
+
+
+def modules_of(cls: type) -> IsolatedModules | None:
+    """Return the node's private copies of the user's modules, if ``cls`` was loaded for a node."""
+    for base in cls.__mro__:
+        for value in vars(base).values():
+            if isinstance(value, types.FunctionType):
+                importer = getattr(cast(Any, value).__builtins__.get("__import__"), "__self__", None)
+                if isinstance(importer, ProtocolEnvironment | IsolatedModules):
+                    return importer if isinstance(importer, IsolatedModules) else importer.modules
+    return None
+
+
+class ReachableVariables:
+    """The variables that the code of one loaded protocol class can reach.
+
+    ``variables`` lists them as (namespace, name). ``namespaces`` lists the namespaces, which may gain variables later.
+    ``definitions`` holds the classes, functions and modules among their values, by a label that is the same in every
+    load. ``changing`` names the variables, as (label, name), that are known to be assigned while the node runs.
+    """
+
+    def __init__(self, cls: type, modules: Iterable[types.ModuleType], changing: set[tuple[str, str]]) -> None:
+        self.variables: list[tuple[Namespace, str]] = []
+        self.namespaces: dict[int, Namespace] = {}
+        self.definitions: dict[str, Any] = {}
+        self._main = cls.__module__
+        self._changing = changing
+        self._labels: Counter[str] = Counter()
+        self._listed: set[tuple[int, str]] = set()
+        self._visited: dict[int, Any] = {}
+        self._names: dict[str, None] = {}
+        """Every name that the reachable code uses, as a global or as an attribute."""
+        self._modules: list[Namespace] = []
+        self._waiting: list[tuple[Any, bool]] = [(value, True) for value in (*modules, cls)]
+        """Values to visit. The flag is true for a definition, and false for a value that is copied with the state."""
+        while self._waiting:
+            while self._waiting:
+                self._visit(*self._waiting.pop())
+            for module in self._modules:
+                is_dynamic = not _ANY_ATTRIBUTE.isdisjoint(self._names)
+                self._add(module, [name for name in module.values if is_dynamic or name in self._names])
+        for namespace in self.namespaces.values():
+            self._add(namespace, sorted(name for label, name in changing if label == namespace.label))
+
+    def _is_users(self, module: Any) -> bool:
+        return isinstance(module, str) and (module == self._main or is_own(module))
+
+    def _label(self, name: str) -> str:
+        self._labels[name] += 1
+        return name if self._labels[name] == 1 else f"{name}#{self._labels[name]}"
+
+    def _add(self, namespace: Namespace, names: Iterable[str]) -> None:
+        self.namespaces.setdefault(id(namespace.holder), namespace)
+        for name in names:
+            if (id(namespace.holder), name) in self._listed:
+                continue
+            self._listed.add((id(namespace.holder), name))
+            is_changing = (namespace.label, name) in self._changing
+            if name in namespace.values or is_changing:
+                self._waiting.append((namespace.values.get(name), not is_changing))
+                if not is_special(name) or isinstance(namespace.values, _Attributes):
+                    self.variables.append((namespace, name))
+
+    def _globals(self, scope: dict[str, Any]) -> Namespace:
+        if id(scope) not in self.namespaces:
+            name = scope["__name__"]
+            is_shared = name != self._main and scope is getattr(sys.modules.get(name), "__dict__", None)
+            self.namespaces[id(scope)] = Namespace(self._label(name), scope, scope, is_shared)
+        return self.namespaces[id(scope)]
+
+    def _visit(self, value: Any, is_definition: bool) -> None:
+        if isinstance(value, _IMMUTABLE) or id(value) in self._visited:
+            return
+        self._visited[id(value)] = value
+        if isinstance(value, types.FunctionType):
+            self._visit_function(value, is_definition)
+        elif isinstance(value, type):
+            self._visit_class(value)
+        elif isinstance(value, types.ModuleType):
+            if self._is_users(value.__name__):
+                self._modules.append(namespace := self._globals(vars(value)))
+                self.definitions[namespace.label] = value
+        elif isinstance(value, DEFINITIONS):
+            parts = ("__func__", "__wrapped__", "func", "fget", "fset", "fdel")
+            self._waiting += [(getattr(value, part, None), is_definition) for part in parts]
+        else:
+            self._waiting += [(part, False) for part in self._parts_of(value)]
+
+    def _parts_of(self, value: Any) -> Iterable[Any]:
+        """Return the values inside a piece of data, which may lead to more of the user's code."""
+        if isinstance(value, types.MethodType):
+            return value.__func__, value.__self__
+        if isinstance(value, functools.partial):
+            return value.func, value.args, value.keywords
+        items = value.values() if isinstance(value, dict) else value if isinstance(value, list | tuple) else ()
+        if self._is_users(type(value).__module__):
+            return type(value), *items, *getattr(value, "__dict__", {}).values()
+        return items
+
+    def _visit_class(self, cls: type) -> None:
+        if self._is_users(cls.__module__):
+            label = self._label(cls.__qualname__)
+            self.definitions[label] = cls
+            self._waiting += [(base, True) for base in cls.__bases__]
+            if issubclass(cls, Enum):  # Its attributes are constants.
+                self._waiting += [(value, True) for value in vars(cls).values() if isinstance(value, DEFINITIONS)]
+            else:
+                self._add(Namespace(label, cls, vars(cls)), list(vars(cls)))
+
+    def _visit_function(self, function: types.FunctionType, is_definition: bool) -> None:
+        if not self._is_users(function.__globals__.get("__name__")):
+            self._waiting.append((getattr(function, "__wrapped__", None), is_definition))
+            return
+        names = dict.fromkeys(names_in(function.__code__))
+        self._names |= names
+        scope = function.__globals__
+        self._add(self._globals(scope), names if _ANY_GLOBAL.isdisjoint(names) else list(scope))
+        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+        if not is_definition:  # Its defaults and its closure are copied with it.
+            contents = [_Attributes(cell, "cell_contents").get("cell_contents") for cell in cells.values()]
+            self._waiting.append(((function.__defaults__, function.__kwdefaults__, contents), False))
+            return
+        label = self._label(function.__qualname__)
+        self.definitions[label] = function
+        self._add(Namespace(label, vars(function), vars(function)), list(vars(function)))
+        defaults = [part for part in ("__defaults__", "__kwdefaults__") if getattr(function, part)]
+        values = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+        self._waiting += [(value, isinstance(value, DEFINITIONS)) for value in values]
+        if not is_immutable(values):
+            self._add(Namespace(f"{label}()", function, _Attributes(function, *defaults)), defaults)
+        for name, cell in cells.items():
+            if id(cell) not in self.namespaces:
+                self._add(Namespace(f"{label}.{name}", cell, _Attributes(cell, "cell_contents")), ["cell_contents"])
+
+
+def is_special(name: str) -> bool:
+    """Return whether a name is one of those that Python itself maintains, such as ``__annotations__``."""
+    return name.startswith("__") and name.endswith("__")
