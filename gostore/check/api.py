@@ -1,30 +1,40 @@
 """The entry point for all checks, ``gs.check(cluster.history, "lock")``, and its result type.
 
-The result is true if the check passes. Otherwise its text is a one-sentence summary with the seed and the time,
+The result is true if the property holds. Otherwise its text is a one-sentence summary with the seed and the time,
 ``details`` holds the full explanation, and ``space_time()`` draws the run at the time of the violation.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
 
-from gostore.check import deliveries as _deliveries
-from gostore.check.custom_model import wrap_custom_model
-from gostore.check.history import History, Operation, Outcome
+from gostore.check.deliveries import CHECKS, Delivered, DeliveryViolation, agreement
+from gostore.check.evidence import (
+    correct_nodes,
+    history_coverage,
+    why_history_inconclusive,
+    why_nodes_failed,
+    why_unfinished,
+)
+from gostore.check.history import History, failures_of
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.io.list_append import REGISTERS
-from gostore.check.linearizability.checker import KeyVerdict, Linearizability, Verdict, check_linearizable
-from gostore.check.linearizability.counterexample import Counterexample
+from gostore.check.linearizability.checker import Linearizability, check_linearizable
 from gostore.check.linearizability.search import STEPS_MAX
-from gostore.check.models import show_operation, show_value
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import as_model
+from gostore.check.specification import Specification
 from gostore.check.txn.checker import Serializability, check_serializable
 from gostore.check.txn.register_checker import check_registers
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.check.violation_summary import ViolationSummary, summarize_violation
 from gostore.core.errors import BadRequest
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict
+
+_OUTCOMES: Final[Mapping[str, CheckOutcome]] = {"not": VIOLATED, "unknown": INCONCLUSIVE}
+"""The outcome for each value of :attr:`Answer.verdict` that does not mean that the property holds."""
 
 
 class MultilineText(str):
@@ -37,12 +47,12 @@ class MultilineText(str):
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Answer:
-    """The result of ``gs.check``. It is true if the check passed, and false for a violation or an unknown result.
+class Answer(Verdict):
+    """The result of ``gs.check``. It is true if the property holds, and false if it is violated or was not decided.
 
-    ``verdict`` is ``linearizable``, ``serializable``, ``fine``, ``not`` (a violation) or ``unknown`` (not decided
-    within ``steps_max``, or events are missing). ``sentence`` is a one-line summary, and ``details`` the full
-    explanation.
+    ``outcome`` is "holds", "violated" or "inconclusive". ``verdict`` gives the same in the checker's terms:
+    ``linearizable``, ``serializable`` or ``fine``; ``not``; or ``unknown``. ``sentence`` is a one-line summary, and
+    ``details`` the full explanation.
     """
 
     verdict: str
@@ -57,14 +67,22 @@ class Answer:
     """The operations or deliveries that contradict each other, if the check can identify them."""
     model: Any = None
     """The model or invariant against which the run was checked."""
+    spec: Specification = field(default_factory=Specification)
+    """The specification against which the run was checked, including ``initial`` and ``kinds``."""
+    checked: CheckCoverage = field(default_factory=CheckCoverage)
+    """The properties that were evaluated, the bounds of the check, and how much it examined."""
+    reason: str = ""
+    """Why the outcome is inconclusive, or "" if it is not."""
+
+    @property
+    def outcome(self) -> CheckOutcome:
+        """The outcome of the check: "holds", "violated" or "inconclusive"."""
+        return _OUTCOMES.get(self.verdict, HOLDS)
 
     @property
     def fine(self) -> bool:
-        """Whether the check passed. This is false if the result is unknown."""
-        return self.verdict not in ("not", "unknown")
-
-    def __bool__(self) -> bool:
-        return self.fine
+        """Whether the property holds. This is false if the check is inconclusive."""
+        return self.outcome == HOLDS
 
     def __str__(self) -> str:
         where = [f"seed {self.seed}"] if self.seed is not None else []
@@ -79,9 +97,14 @@ class Answer:
         This works for simulated runs of a protocol class. Raises :class:`BadRequest` if there is no violation, or if
         the result does not come from such a run.
         """
-        if self.run is None or not hasattr(self.run, "turning_point"):
-            raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
-        return self.run.turning_point(self.model)
+        if hasattr(self.run, "turning_point"):
+            return self.run.turning_point(self.spec)
+        if hasattr(self.run, "recording"):
+            raise BadRequest(
+                "turning_point() needs a simulated run, and these nodes ran as real processes; replay their recording: "
+                "gs.replay(cluster.recording_sync(), answer.spec.replace(protocol=YourClass)).turning_point()"
+            )
+        raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
 
     def situations(self) -> Any:
         """Report which conditions that trigger common bugs occurred in this run, and which never did.
@@ -90,18 +113,18 @@ class Answer:
         condition has a button that makes it happen. Raises :class:`BadRequest` if no protocol cluster recorded the
         history.
         """
-        if self.run is None or not hasattr(self.run, "situations"):
+        if not hasattr(self.run, "situations"):
             raise BadRequest("situations() needs the run of a protocol class; use gs.check(cluster, model)")
-        return self.run.situations(self.model)
+        return self.run.situations(self.spec)
 
     def space_time(self, **options: Any) -> Any:
-        """Return the space-time diagram of the events that led to the violation, or of the run if the check passed.
+        """Return the space-time diagram of the events that led to the violation, or of the run if there is none.
 
         Raises :class:`BadRequest` if no cluster recorded the history.
         """
         if self.run is None:
             raise BadRequest("this history was not recorded by a cluster of this notebook, so there is no diagram")
-        if self.fine:
+        if self.outcome != VIOLATED:
             return self.run.space_time(**options)
         return self.run.explain(self.sentence, self.time_s, about=self.about, **options)
 
@@ -122,59 +145,97 @@ def check(
     * A history (``cluster.history`` or :class:`History`) is checked for linearizability. ``model`` is one of lock,
       queue, set, log, counter, register and key_value, or your own class with a ``step`` method (see
       :mod:`gostore.check.custom_model`). The default is the history's model.
-    * For ``cluster.deliveries``, ``model`` is ``"order"``, ``"agreement"`` or ``"once"``.
+    * For ``cluster.deliveries``, ``model`` is ``"order"``, ``"agreement"``, ``"consensus"``, ``"once"`` or a
+      :class:`~gostore.check.deliveries.Delivered`.
     * For a cluster, ``model`` is any of the above, or an invariant: a function that receives the instances of your
-      class by node name, and reports a violation by returning its description or by raising ``AssertionError``.
+      class by node name (see :func:`invariant_violation`). It is evaluated once, on the present state.
+    * ``model`` may also be a :class:`Specification`. Both its ``check`` and its invariant are then checked.
 
     ``kinds`` maps names of requests to operations of the model, for example ``{"grab": "acquire"}``. ``strict``
-    requires transactions to respect real-time order too (strict serializability). ``steps_max`` limits the search; if
-    it is reached, the verdict is ``unknown``.
+    requires transactions to respect real-time order too (strict serializability). ``steps_max`` limits the search.
 
     ``initial`` is the initial value of every key, for example 0. By default it is inferred from the history: a register
     may start with any empty value, such as 0 or None, but reading any other value that was never written is a
     violation.
 
-    Raises :class:`BadRequest` if the history contains operations that the model does not have.
+    Unless it finds a violation, the check is inconclusive if it reaches ``steps_max``, if a node died of an exception,
+    or if there is nothing to judge: no completed operation, no delivery, or no running node.
+
+    Raises :class:`BadRequest` if the history contains operations that the model does not have, if ``what`` lacks what a
+    property needs, or for a specification with ``peek``.
     """
-    return replace(_check(what, model, strict, kinds, steps_max, initial), model=model)
-
-
-def _check(
-    what: Any,
-    model: Any,
-    strict: bool,
-    kinds: Mapping[str, str | None] | None,
-    steps_max: int,
-    initial: Any,
-) -> Answer:
-    run = None
-    model = wrap_custom_model(model)
-    if hasattr(what, "history") and not isinstance(what, History):
-        run = what
-        if callable(model):
-            return _invariant(run, model)
-        what = run.deliveries if model in _deliveries.CHECKS else run.history
-    if callable(model):
+    is_cluster = hasattr(what, "history") and not isinstance(what, History)
+    run = what if is_cluster else getattr(what, "run", None)
+    spec = _specification(model, run, kinds, initial)
+    is_spec = isinstance(model, Specification)
+    if spec.always is not None and not (is_cluster or (is_spec and run is not None)):
         raise BadRequest("an invariant function needs the cluster itself; use gs.check(cluster, function)")
-    if not isinstance(what, History):
-        return _delivered(what, model or "order", run)
-    if what.model == REQUESTS and model is None:
+    source = what.history if is_cluster else what
+    answers = []
+    if spec.check is not None or not (is_spec or spec.always is not None):
+        answers.append(_check_observations(source, run, spec, strict, steps_max))
+    if spec.always is not None:
+        answers.append(_check_invariant(run, spec.always, spec.invariant_name))
+    answer = _combined(answers or [_inconclusive("the specification has no property")])
+    if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):
+        answer = replace(_inconclusive(failed), details=answer.details, checked=answer.checked)
+    seed = getattr(source, "seed", None)
+    given = (spec.always if spec.check is None else spec.check) if is_spec else model
+    return replace(answer, seed=getattr(run, "seed", None) if seed is None else seed, run=run, model=given, spec=spec)
+
+
+def _specification(model: Any, run: Any, kinds: Mapping[str, str | None] | None, initial: Any) -> Specification:
+    """Build the specification for the arguments of :func:`check`. Keyword arguments replace a given one's fields."""
+    if not isinstance(model, Specification):
+        scenario = {"nodes": tuple(run.nodes), "channels": run.channels} if hasattr(run, "channels") else {}
+        return Specification(check=model, initial=initial, kinds=kinds, **scenario)
+    if model.peek is not None:
+        raise BadRequest(
+            f"peek = {model.peek!r}: gs.check sends no requests, because they would change the run that it checks; use "
+            "gs.explore or gs.replay, or leave out the invariant with spec.replace(always=None, peek=None)"
+        )
+    spec = model if kinds is None else model.replace(kinds=kinds)
+    return spec if initial is FROM_HISTORY else spec.replace(initial=initial)
+
+
+def _failures(source: Any, run: Any) -> Sequence[str]:
+    return source.node_failures() if isinstance(source, History) and source.run is run else failures_of(run)
+
+
+def _inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> Answer:
+    return Answer("unknown", f"inconclusive: {reason}", reason=reason, checked=CheckCoverage(seen=seen or {}))
+
+
+def _combined(answers: Sequence[Answer]) -> Answer:
+    """Merge the results for several properties. A violation takes precedence, and then an inconclusive result."""
+    checked = CheckCoverage(
+        tuple(name for answer in answers for name in answer.checked.properties),
+        {name: value for answer in answers for name, value in answer.checked.bounds.items()},
+        {name: count for answer in answers for name, count in answer.checked.seen.items()},
+    )
+    for outcome in (VIOLATED, INCONCLUSIVE):
+        for answer in answers:
+            if answer.outcome == outcome:
+                return replace(answer, checked=checked)
+    return replace(answers[0], sentence="; ".join(answer.sentence for answer in answers), checked=checked)
+
+
+def _check_observations(source: Any, run: Any, spec: Specification, strict: bool, steps_max: int) -> Answer:
+    """Check ``spec.check`` on ``source``, which is a history or a list of deliveries."""
+    if not isinstance(source, History):
+        return _check_deliveries(source, run, spec if spec.check is not None else spec.replace(check="order"))
+    if isinstance(spec.check, Delivered) or (isinstance(spec.check, str) and spec.check in CHECKS):
+        if not hasattr(run, "deliveries"):
+            raise BadRequest(
+                f"{spec.check_name!r} is a check of deliveries, which a history lacks; pass the cluster of a protocol"
+            )
+        return _check_deliveries(run.deliveries, run, spec)
+    if source.model == REQUESTS and spec.check is None:
         raise BadRequest(
             'name the model of the requests: gs.check(history, "lock"), or queue, set, log, counter, register'
         )
-    history = as_model(what, model, kinds) if model is not None else what
-    run = run if run is not None else what.run
-    seed = what.seed if what.seed is not None else getattr(run, "seed", None)
-    result = judge(
-        history, model if history.model not in (TRANSACTIONS, REGISTERS) else None, strict, steps_max, initial
-    )
-    initial_value = getattr(result, "initial", MODELS_OWN)
-    initial_value = None if initial_value is MODELS_OWN else initial_value
-    if result.fine:
-        sentence = "fine: never two inside" if history.model == "lock" else result.text()
-        return Answer(result.verdict.value, sentence, seed=seed, run=run, initial=initial_value)
-    sentence, time_s, about = _explain(history, result)
-    return Answer(result.verdict.value, sentence, MultilineText(result.text()), time_s, seed, run, initial_value, about)
+    history = as_model(source, spec.check, spec.kinds)
+    return answer_for(history, judge(history, spec.check, strict, steps_max, spec.initial), strict, steps_max)
 
 
 def judge(
@@ -196,132 +257,85 @@ def judge(
     return check_linearizable(history, model, initial=initial, steps_max=steps_max)
 
 
-def _invariant(run: Any, function: Callable[[Any], object]) -> Answer:
+def answer_for(history: History, result: Linearizability | Serializability, strict: bool, steps_max: int) -> Answer:
+    """Convert the result that :func:`judge` gave for these arguments into an :class:`Answer`.
+
+    A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
+    """
+    common: dict[str, Any] = {
+        "initial": None if result.initial is MODELS_OWN else result.initial,
+        "checked": history_coverage(history, result, strict, steps_max),
+    }
+    if result.verdict.value == "not":
+        summary: ViolationSummary = summarize_violation(history, result)
+        sentence, time_s, about = summary
+        return Answer("not", sentence, MultilineText(result.text()), time_s, about=about, **common)
+    if reason := why_history_inconclusive(history, result):
+        return replace(_inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
+    is_lock = isinstance(result, Linearizability) and result.model == "lock"
+    return Answer(result.verdict.value, "fine: never two inside" if is_lock else result.text(), **common)
+
+
+def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> Answer:
+    apps = getattr(run, "running_apps", run.apps)()
+    seen = {"nodes": len(apps)}
+    if not apps:
+        return _inconclusive("no node is running, so the invariant was not evaluated", seen)
     try:
-        violation = invariant_violation(function, getattr(run, "running_apps", run.apps)())
+        violation = invariant_violation(function, apps)
     except AssertionError as error:
         violation = str(error) or "an assertion failed"
-    seed = getattr(run, "seed", None)
-    if not violation:
-        return Answer("fine", "the invariant holds", seed=seed, run=run)
-    return Answer("not", violation, seed=seed, run=run)
+    except KeyError as error:
+        if not any(node in error.args and node not in apps for node in getattr(run, "nodes", ())):
+            raise
+        return _inconclusive(f"the invariant needs {error.args[0]}, which is not running", seen)
+    checked = CheckCoverage((name,), seen=seen)
+    return Answer("not" if violation else "fine", violation or "the invariant holds", checked=checked)
 
 
 def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
     """Evaluate an invariant on the nodes' objects. Return a description of the violation, or "" if it holds.
 
-    Exceptions of the invariant propagate.
+    An invariant is written in one of two styles. It may return what is wrong, as a string or a collection: None, "" and
+    an empty collection then mean that it holds. Or it may be a predicate: True means that it holds, and False that it
+    is violated. Any other value is a violation. Exceptions of the invariant propagate.
     """
     result: Any = function(apps)
     if str(getattr(result, "dtype", "")) == "bool":
         result = bool(result.all())  # a NumPy boolean or boolean array
     if result is None or result is True:
         return ""
-    if result and isinstance(result, str):
+    if isinstance(result, str):
         return result
-    return f"{getattr(function, '__name__', 'the invariant')} does not hold"
+    violated = f"{getattr(function, '__name__', 'the invariant')} does not hold"
+    if isinstance(result, list | tuple | set | frozenset | dict):
+        shown = sorted(result, key=repr) if isinstance(result, set | frozenset) else result
+        return f"{violated}: {shown!r:.200}" if result else ""
+    return violated
 
 
-def _delivered(given: Iterable[Any], name: str, run: Any) -> Answer:
-    if name not in _deliveries.CHECKS:
-        raise BadRequest(f"there is no check {name!r} of deliveries; there are {', '.join(_deliveries.CHECKS)}")
-    seed = getattr(run, "seed", None)
+def _check_deliveries(given: Iterable[Any], run: Any, spec: Specification) -> Answer:
+    name = spec.check_name
+    if not isinstance(spec.check, Delivered) and name not in CHECKS:
+        raise BadRequest(f"there is no check {name!r} of deliveries; there are {', '.join(CHECKS)}")
+    deliveries = list(given)
+    seen = {"deliveries": len(deliveries), "delivering_nodes": len({delivery.node for delivery in deliveries})}
     if forgotten := getattr(given, "forgotten", 0):
-        sentence = f"the oldest {forgotten:,} deliveries were dropped, so the result is unknown; check a shorter run"
-        return Answer("unknown", sentence, seed=seed, run=run)
-    violation = _deliveries.CHECKS[name](list(given))
-    if violation is None:
-        return Answer("fine", f"the deliveries pass the check {name!r}", seed=seed, run=run)
-    return Answer("not", violation.text, time_s=violation.time_s, seed=seed, run=run, about=violation.about)
-
-
-# the one-sentence summary of a violation
-
-ViolationSummary = tuple[str, float | None, tuple[Operation, ...]]
-"""The summary of a violation: (description, time in seconds, the operations that contradict each other)."""
-
-
-def _explain(history: History, result: Linearizability | Serializability) -> ViolationSummary:
-    if isinstance(result, Serializability):
-        first = result.anomalies[0] if result.anomalies else None
-        return (first.text.splitlines()[0] if first else result.text()), None, ()
-    if result.verdict is Verdict.UNKNOWN:
-        return "the check found no answer within its step budget; try a larger steps_max", None, ()
-    if result.model == "lock" and (both := _both_inside(history)) is not None:
-        return both
-    key = next(key for key in result.keys if key.verdict is Verdict.NOT)
-    return _impossible(history, key, result.initial)
-
-
-def _both_inside(history: History) -> ViolationSummary | None:
-    """Describe the first time at which two clients certainly hold the same lock, or return None if there is none.
-
-    A client certainly holds the lock from the return of its acquire to the invocation of its release.
-    """
-    inside: dict[Any, dict[Any, Operation]] = {}
-    moments = [(o.returned, True, o) for o in history if o.outcome is Outcome.OK and o.kind in ("acquire", "enter")]
-    moments += [
-        (o.invoked, False, o) for o in history if o.kind in ("release", "leave", "unlock") and o.result is not False
-    ]
-    for _, enters, operation in sorted(moments, key=lambda moment: moment[0] or 0):
-        holders = inside.setdefault(repr(operation.key), {})
-        if not enters:
-            holders.pop(operation.process, None)
-        elif operation.result is not False:
-            holders[operation.process] = operation
-            if len(holders) > 1:
-                first, second = list(holders)[-2:]
-                return f"{first} and {second} are both inside", operation.returned_s, tuple(holders.values())[-2:]
-    return None
-
-
-def _expected_value(
-    history: History, counterexample: Counterexample, odd: Operation, first: Any
-) -> tuple[str, list[Operation]]:
-    """Describe the value that the read ``odd`` should have returned, and list the operation that shows it, if any.
-
-    The description is empty if no such value is found.
-    """
-    shown, state = show_value(odd.result), counterexample.states[0]
-    ended = [o for o in history if o.known and o.key == odd.key and (o.returned or 0) < odd.invoked]
-    ended.sort(key=lambda o: o.returned or 0, reverse=True)
-    values = [(o, show_value(o.argument if o.kind == "write" else o.result)) for o in ended]
-    for near in (True, False):  # try the counterexample's operations, then those that explain its start state
-        for kind in ("write", "read"):
-            for operation, value in values:
-                fits = operation in counterexample.operations if near else value == state
-                if operation.kind == kind and value != shown and fits:
-                    who = "" if kind == "write" else f"{operation.process} had read "
-                    return f"{who}{value}{' had been written' if kind == 'write' else ''}", [operation]
-    written = [state, *(show_value(o.argument) for o in counterexample.operations if o.kind == "write")]
-    other = next((value for value in written if value != shown), None)
-    if other is None:
-        return "", []
-    return f"{other} {'was there at first' if other == show_value(first) else 'had been written'}", []
-
-
-def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSummary:
-    counterexample = key.counterexample
-    if counterexample is None:
-        return f"{key.operations} operations have no order that explains their results", None, ()
-    completed = [o for o in counterexample.operations if o.outcome is Outcome.OK]
-    last = max(completed, key=lambda o: o.returned or 0) if completed else counterexample.operations[-1]
-    reads = [o for o in completed if o.result is not None] or [last]
-    odd = reads[-1]
-    of = "" if key.key is None else f" of {show_value(key.key)}"
-    description = (
-        show_operation(odd).replace(" -> ", f"{of} -> ", 1) if " -> " in show_operation(odd) else f"{odd.kind}{of}"
-    )
-    if odd.kind == "read" and odd.outcome is Outcome.OK:
-        there, source = _expected_value(history, counterexample, odd, first)
-        if there:
-            what = f"{show_value(odd.result)}{of.replace(' of ', ' from ', 1)}"
-            about = (*(o for o in source if o not in counterexample.operations), *counterexample.operations)
-            return f"{odd.process} read {what}, although {there}", odd.returned_s, about
-    others = [f"{o.process}'s {show_operation(o)}" for o in counterexample.operations if o is not odd][-3:]
-    context = f" given {' and '.join(others)}" if others else ""
-    return (
-        f"{odd.process}'s {description} is impossible{context}; the state before was {counterexample.states[0]}",
-        odd.returned_s,
-        counterexample.operations,
-    )
+        return _inconclusive(f"the oldest {forgotten:,} deliveries were dropped; check a shorter run", seen)
+    if isinstance(spec.check, Delivered):
+        violation = DeliveryViolation(text) if (text := spec.check(deliveries)) else None
+    elif name == "agreement" and run is not None:
+        correct = correct_nodes(run, deliveries)
+        violation = agreement(deliveries, correct)
+        if violation is None and deliveries and not any(delivery.node in correct for delivery in deliveries):
+            return _inconclusive("only nodes that have crashed or left delivered anything", seen)
+        if violation is not None and violation.repairable and (unfinished := why_unfinished(run)):
+            return _inconclusive(f"{violation.text} yet, but {unfinished}; let the run continue", seen)
+    else:
+        violation = CHECKS[name](deliveries)
+    checked = CheckCoverage((name,), seen=seen)
+    if violation is not None:
+        return Answer("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
+    if not deliveries:
+        return _inconclusive("nothing was delivered", seen)
+    return Answer("fine", f"the deliveries pass the check {name!r}", checked=checked)

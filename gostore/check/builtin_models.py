@@ -53,6 +53,7 @@ class Lock(BuiltinModel):
     """
 
     name = "lock"
+    rejectable = (*ACQUIRE, *RELEASE)
 
     def _first(self, value: Any) -> State:
         return None if value is None else str(value)
@@ -85,6 +86,7 @@ class Queue(BuiltinModel):
     """
 
     name = "queue"
+    rejectable = ("enqueue",)
     initial: State = ()
     holds_none = False
     """Whether the queue can contain None. If so, a dequeue that returns None may have removed an item."""
@@ -167,6 +169,7 @@ class Log(BuiltinModel):
     """
 
     name = "log"
+    rejectable = ("append",)
     initial: State = (None, ())
 
     def _first(self, value: Any) -> State:
@@ -209,6 +212,7 @@ class Counter(BuiltinModel):
     """
 
     name = "counter"
+    rejectable = ("add", "increment")
     initial: State = 0
 
     def _first(self, value: Any) -> State:

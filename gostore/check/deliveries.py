@@ -1,4 +1,4 @@
-"""Checks of broadcast properties on the values that nodes delivered: total order, agreement and no duplication.
+"""Checks of the values that nodes delivered: total order, agreement, consensus and no duplication.
 
 A delivery has ``node``, ``value`` and ``time_s``. A protocol records one by calling ``me.deliver`` (see
 :mod:`gostore.protocol`).
@@ -34,6 +34,8 @@ class DeliveryViolation:
     text: str
     time_s: float | None = None
     about: tuple[Delivery, ...] = ()
+    repairable: bool = False
+    """Whether a delivery is only missing, so that the violation is not final until the run has finished."""
 
 
 def by_node(deliveries: Iterable[Delivery]) -> dict[str, list[Delivery]]:
@@ -96,17 +98,57 @@ def _swapped(one: Sequence[Any], other: Sequence[Any]) -> tuple[int, int] | None
     return None
 
 
-def agreement(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
-    """Check agreement: all nodes that deliver anything deliver the same set of values. Return a violation or None."""
+def consensus(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
+    """Check the agreement of consensus: all deliveries have the same value. Return a violation or None.
+
+    This is a safety property, so it applies at every point of a run, and also to nodes that crash later.
+    """
+    for delivery in deliveries[1:]:
+        first = deliveries[0]
+        if freeze(delivery.value) != freeze(first.value):
+            text = (
+                f"{first.node} delivered {show_value(first.value)}, "
+                f"but {delivery.node} delivered {show_value(delivery.value)}"
+            )
+            return DeliveryViolation(text, delivery.time_s, (first, delivery))
+    return None
+
+
+def decides_once(deliveries: Sequence[Delivery]) -> bool:
+    """Return whether no node has delivered two different values, as in a protocol that makes a single decision."""
+    return all(consensus(own) is None for own in by_node(deliveries).values())
+
+
+def conflict(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
+    """Check the safety part of agreement: if each node has at most one value, it is the same. Return the violation.
+
+    The violation is final if the run has finished, or if the protocol never lets a node deliver a second value. A
+    broadcast with two senders may pass through such a state.
+    """
+    return consensus(deliveries) if decides_once(deliveries) else None
+
+
+def agreement(deliveries: Sequence[Delivery], correct: Iterable[str] | None = None) -> DeliveryViolation | None:
+    """Check agreement in a finished run. Return a violation or None.
+
+    Every correct node must have delivered each value that any correct node delivered (Hadzilacos & Toueg, "A modular
+    approach to fault-tolerant broadcasts and related problems", 1994), and there must be no :func:`conflict`.
+    ``correct`` names the nodes that did not crash; the default is all nodes that delivered anything.
+    """
+    if (violation := conflict(deliveries)) is not None:
+        return violation
     lists = by_node(deliveries)
-    values = {node: {freeze(d.value): d for d in own} for node, own in lists.items()}
+    values = {
+        node: {freeze(delivery.value): delivery for delivery in lists.get(node, ())}
+        for node in (lists if correct is None else correct)
+    }
+    first_deliveries = {value: delivery for own in reversed(values.values()) for value, delivery in own.items()}
     for node, own in values.items():
-        for other, theirs in values.items():
-            missing = next((theirs[value] for value in theirs if value not in own), None)
-            if missing is not None:
-                return DeliveryViolation(
-                    f"{other} delivered {show_value(missing.value)}, {node} did not", missing.time_s, (missing,)
-                )
+        if len(own) < len(first_deliveries):
+            absent = (delivery for value, delivery in first_deliveries.items() if value not in own)
+            missing = min(absent, key=lambda delivery: delivery.time_s)
+            text = f"{missing.node} delivered {show_value(missing.value)}, {node} did not"
+            return DeliveryViolation(text, missing.time_s, (missing,), repairable=True)
     return None
 
 
@@ -129,6 +171,7 @@ def once(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
 CHECKS: Final[dict[str, Callable[[Sequence[Delivery]], DeliveryViolation | None]]] = {
     "order": order,
     "agreement": agreement,
+    "consensus": consensus,
     "once": once,
 }
 

@@ -21,6 +21,7 @@ return::
 ``type`` is ``invoke``, ``ok``, ``fail`` or ``info``. ``id`` numbers the invocations from 0. ``key``, ``argument``,
 ``result``, ``error`` and ``time_s`` are optional and default to null. ``model`` defines the meaning of the operations:
 it is a name in :data:`gostore.check.models.MODELS`, or ``transactions`` (:mod:`gostore.check.txn.transactions`).
+If nodes died of an exception during the run, the header also has ``failures``, a list of their descriptions.
 """
 
 from __future__ import annotations
@@ -113,6 +114,7 @@ class History:
         """The seed of the simulation in which this history was recorded, if any."""
         self.run: Any = None
         """The cluster that recorded this history, if any. It is used to draw diagrams."""
+        self._saved_failures: list[str] = []
         self._now = now
         self._position = 0
 
@@ -124,6 +126,17 @@ class History:
 
     def __repr__(self) -> str:
         return f"History({self.model!r}, {len(self)} operations)"
+
+    def node_failures(self) -> list[str]:
+        """Describe each exception of which a node died in the recorded run. Saving the history preserves them."""
+        return self._saved_failures or failures_of(self.run)
+
+    def derive(self, model: str, operations: Iterable[Operation]) -> History:
+        """Return a history of the same run that has other operations, for checking against ``model``."""
+        derived = History(model)
+        derived.operations = list(operations)
+        derived.seed, derived.run, derived._saved_failures = self.seed, self.run, self._saved_failures
+        return derived
 
     def invoke(
         self, process: int | str, kind: str, key: Any = None, argument: Any = None, *, time_s: float | None = None
@@ -194,7 +207,8 @@ class History:
 
     def dump(self) -> Iterator[str]:
         """Yield the history as JSON lines. Raises :class:`BadRequest` for a value that JSON cannot represent."""
-        yield _line({"gostore_history": FORMAT, "model": self.model})
+        failures = self.node_failures()
+        yield _line({"gostore_history": FORMAT, "model": self.model} | ({"failures": failures} if failures else {}))
         for o, begins in self.moments():
             if begins:
                 line = {"type": "invoke", "id": o.id, "process": o.process, "kind": o.kind, "key": o.key}
@@ -214,8 +228,12 @@ class History:
         numbered = ((number, line) for number, line in enumerate(lines, 1) if line.strip())
         start, first = next(numbered, (1, ""))
         match _parse(first):
-            case {"gostore_history": 1, "model": str(model)}:
+            case {"gostore_history": 1, "model": str(model), **rest}:
                 history = cls(model)
+                failures = rest.get("failures", [])
+                if not isinstance(failures, list) or not all(isinstance(text, str) for text in failures):
+                    raise line_error(name, start, "a list of strings as failures", first)
+                history._saved_failures = failures
             case {"gostore_history": int(other)} if other != FORMAT:
                 raise line_error(name, start, f"a history of format {FORMAT}; this one has format {other}", first)
             case _:
@@ -246,6 +264,11 @@ class History:
                 self._finish(self.operations[number], Outcome(outcome), line.get("result"), error, time_s)
             case _:
                 raise BadRequest('{"type": "invoke", "id", "process", "kind"} or {"type": "ok|fail|info", "id"}')
+
+
+def failures_of(run: Any) -> list[str]:
+    """Describe each exception of which a node of the cluster ``run`` died. Only protocol clusters report them."""
+    return list(run.node_failures()) if hasattr(run, "node_failures") else []
 
 
 def error_text(error: BaseException) -> str:

@@ -116,6 +116,8 @@ class BuiltinModel:
 
     name = ""
     initial: State = None
+    rejectable: tuple[str, ...] = ()
+    """The kinds of operations for which the result False means that they were rejected."""
 
     def call(self, operation: Operation) -> Call:
         known = operation.outcome is Outcome.OK
@@ -123,6 +125,10 @@ class BuiltinModel:
         result = freeze(operation.result) if known else None
         rank = self._rank(operation) if known else 0
         return Call(operation.kind, freeze(operation.argument), result, known, reads, rank)
+
+    def rejected(self, operation: Operation) -> bool:
+        """Return whether a completed operation was rejected, so that it neither changed nor revealed the state."""
+        return operation.result is False and operation.kind in self.rejectable
 
     def fitted(self, operations: Iterable[Operation]) -> Self:
         """Return a model specialized for these operations. Some models have simpler rules if certain values never

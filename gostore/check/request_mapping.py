@@ -55,7 +55,7 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
     if model not in NAMES:
         raise BadRequest(f"requests cannot be checked against {model!r}; the models are {', '.join(NAMES)}")
     names: dict[str, str | None] = {**NAMES[model], **(kinds or {})}
-    converted = History(model)
+    converted = []
     for operation in history:
         if operation.kind not in names:
             raise BadRequest(
@@ -64,23 +64,21 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
             )
         kind = names[operation.kind]
         if kind is not None:
-            converted.operations.append(_translated(operation, kind, model))
-    converted.seed, converted.run = history.seed, history.run
-    return converted
+            converted.append(_translated(operation, kind, model))
+    return history.derive(model, converted)
 
 
 def _for_own(history: History, model: CustomModel, kinds: Mapping[str, str | None]) -> History:
     """Convert requests for a user-defined model. A single argument is passed as it is, and several as a list."""
-    converted = History(model.name)
+    converted = []
     for operation in history:
         kind = kinds.get(operation.kind, operation.kind)
         args = list(operation.argument["args"])
         if kind is not None:
             key = args.pop(0) if model.keyed and args else None
             argument = None if not args else args[0] if len(args) == 1 else args
-            converted.operations.append(replace(operation, kind=kind, key=key, argument=argument))
-    converted.seed, converted.run = history.seed, history.run
-    return converted
+            converted.append(replace(operation, kind=kind, key=key, argument=argument))
+    return history.derive(model.name, converted)
 
 
 def _translated(operation: Operation, kind: str, model: str) -> Operation:

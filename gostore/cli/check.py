@@ -14,10 +14,11 @@ import click
 
 from gostore.cli.common import INPUT_FILE, command, escape_control_characters, print_json
 from gostore.core.errors import BadRequest
+from gostore.core.verdict import EXIT_STATUS, INCONCLUSIVE, USAGE_STATUS, VIOLATED
 
-NOT_FINE: Final = 1
-UNREADABLE: Final = 2
-UNKNOWN: Final = 3
+NOT_FINE: Final = EXIT_STATUS[VIOLATED]
+UNREADABLE: Final = USAGE_STATUS
+UNKNOWN: Final = EXIT_STATUS[INCONCLUSIVE]
 """The exit status for an inconclusive check. 1 is a violation; 2 is unreadable input, as for click's usage errors."""
 
 
@@ -76,9 +77,10 @@ def check(
     """Check a recorded history from GoStore, Jepsen, Knossos, Elle or Maelstrom for consistency violations.
 
     The exit status is 0 if the history is valid, 1 for a violation, 2 if the file or an option cannot be read, and 3 if
-    the result is unknown, for example because the search reached its limit.
+    the check is inconclusive: the search reached its limit, no operation completed, or a node died of an exception.
     """
     from gostore.check import judge, read_history
+    from gostore.check.api import answer_for
     from gostore.check.custom_model import CustomModel
     from gostore.check.initial_value import FROM_HISTORY
     from gostore.check.request_mapping import MODEL, as_model
@@ -95,11 +97,14 @@ def check(
         history = as_model(history, custom_model or model)
     result = judge(history, custom_model or model, strict, steps, FROM_HISTORY if initial is None else _value(initial))
     wall_s = round(time.perf_counter() - begin, 6)
-    click.echo(escape_control_characters(result.text(), lines=True))
-    summary: dict[str, Any] = {"verdict": result.verdict.value, "ops": len(history), "wall_s": wall_s}
-    print_json(summary | {"file": str(file), "model": history.model} | result.figures())
-    if not result.fine:
-        sys.exit(UNKNOWN if result.verdict.value == "unknown" else NOT_FINE)
+    answer = answer_for(history, result, strict, steps)
+    lines_shown = [result.text()] if answer.verdict == result.verdict.value else []
+    lines_shown += [answer.sentence] if answer.reason else []
+    click.echo(escape_control_characters("\n".join(lines_shown), lines=True))
+    summary: dict[str, Any] = {"verdict": answer.verdict, "ops": len(history), "wall_s": wall_s}
+    print_json(summary | {"file": str(file), "model": history.model} | result.figures() | answer.verdict_fields())
+    if not answer:
+        sys.exit(NOT_FINE if answer.outcome == VIOLATED else UNKNOWN)
 
 
 def _value(text: str) -> Any:

@@ -91,7 +91,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     faults: ProtocolFaults
     _sim_runner: _Runner
-    heard = frozenset({"deliver", "node_failed", "note"})
+    heard = frozenset({"deliver", "node_failed", "node_started", "note"})
 
     def __init__(
         self, nodes: int, program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable], channels: str

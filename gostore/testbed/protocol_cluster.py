@@ -55,11 +55,19 @@ class Delivery:
 
 
 class Deliveries(list[Delivery]):
-    """The deliveries of all nodes, in order of arrival. ``forgotten`` counts older ones that were dropped."""
+    """The deliveries of all nodes, in order of arrival. ``forgotten`` counts older ones that were dropped.
 
-    def __init__(self, kept: Iterable[Delivery], forgotten: int) -> None:
+    ``run`` is the cluster, from which a check learns about the nodes that have delivered nothing.
+    """
+
+    def __init__(self, kept: Iterable[Delivery], forgotten: int, run: ProtocolCluster | None = None) -> None:
         super().__init__(kept)
         self.forgotten = forgotten
+        self.run = run
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # A cluster cannot be copied or sent to another process.
+        return Deliveries, (list(self), self.forgotten)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +110,8 @@ class ProtocolCluster(Cluster):
         self.history.run = self
         self.failures: list[Failure] = []
         """The exceptions that the protocol class raised, in order of arrival."""
+        self.late_nodes: set[str] = set()
+        """The nodes that have restarted, or that joined after the first request or delivery."""
         # Kept outside the journal, where other events would evict them: checks need every delivery.
         self._delivered: deque[Delivery] = deque(maxlen=DELIVERIES_KEPT_MAX)
         self._delivered_total = 0
@@ -130,7 +140,10 @@ class ProtocolCluster(Cluster):
         process = client or self._client_at(node)
         self._busy[process] = None
         try:
-            operation = self.history.invoke(process, kind, None, {"node": node, "args": _copied(list(args))})
+            argument = {"node": node, "args": _copied(list(args))}
+            if isinstance(client, str) and client.partition("/")[0] == node:
+                argument["named"] = True  # a check could take this name for an automatic one
+            operation = self.history.invoke(process, kind, None, argument)
             try:
                 result = await self._ask(node, operation.id, kind, args, timeout_s)
             except BaseException as error:
@@ -167,7 +180,7 @@ class ProtocolCluster(Cluster):
     def deliveries(self) -> Deliveries:
         """All values that the nodes have delivered; the latest :data:`DELIVERIES_KEPT_MAX`, if there are more."""
         kept = self._delivered.copy()
-        return Deliveries(kept, self._delivered_total - len(kept))
+        return Deliveries(kept, self._delivered_total - len(kept), self)
 
     def delivered(self, node: str) -> list[Any]:
         """Return the values that one node has delivered, in order."""
@@ -212,6 +225,8 @@ class ProtocolCluster(Cluster):
         raise NotSupported("real processes cannot be stopped after every step: use gs.simulate(...)")
 
     def _on_event(self, event: Event) -> None:
+        if event.kind == "node_started" and (event.data["incarnation"] > 1 or self.history or self._delivered):
+            self.late_nodes.add(event.node)
         if event.kind == "deliver":
             if len(self._delivered) == self._delivered_total == self._delivered.maxlen:
                 _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")
@@ -241,11 +256,17 @@ class ProtocolCluster(Cluster):
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""
         if self._running:
-            for name in self.nodes:
-                # its process died without a report
-                if self.life_of(name) is ProcessState.CRASHED and not self._failure_of(name):
-                    note_failure(f"{name} {self.why_ended(name)}")
+            for failure in self._unreported_failures():
+                note_failure(failure)
         await super().stop()
+
+    def node_failures(self) -> list[str]:
+        """Describe each exception of which a node died, and each process that died without reporting one."""
+        return [*map(str, self.failures), *self._unreported_failures()]
+
+    def _unreported_failures(self) -> list[str]:
+        crashed = (name for name in self.nodes if self.life_of(name) is ProcessState.CRASHED)
+        return [f"{name} {self.why_ended(name)}" for name in crashed if not self._failure_of(name)]
 
     def _trouble(self) -> str:
         return str(self.failures[0]) if self.failures else ""

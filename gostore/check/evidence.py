@@ -1,0 +1,80 @@
+"""What a run offers as evidence for a property, and the reasons why a check without a violation is inconclusive.
+
+Each ``why_...`` function returns its reason as a clause, or "" if there is none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from gostore.check.deliveries import Delivery
+from gostore.check.history import History, Outcome
+from gostore.check.linearizability.checker import Linearizability
+from gostore.check.models import MODELS, BuiltinModel
+from gostore.check.txn.checker import Serializability
+from gostore.client.nodes import ProcessState
+from gostore.core.verdict import CheckCoverage
+
+
+def why_nodes_failed(failures: Sequence[str]) -> str:
+    """Describe the exceptions of which nodes died, given the description of each."""
+    if not failures:
+        return ""
+    more = f" (and {len(failures) - 1:,} more)" if len(failures) > 1 else ""
+    first_line = failures[0].partition("\n")[0]
+    return f"a node died of an exception{more}: {first_line}"
+
+
+def why_history_inconclusive(history: History, result: Linearizability | Serializability) -> str:
+    """Explain why a history in which the checker found no violation does not show that the property holds."""
+    if reason := why_nodes_failed(history.node_failures()) or _why_nothing_judged(history, result):
+        return reason
+    if result.fine:
+        return ""
+    if isinstance(result, Serializability):
+        return result.doubts[0]
+    return "the check found no answer within its step budget; try a larger steps_max (--steps)"
+
+
+def _why_nothing_judged(history: History, result: Linearizability | Serializability) -> str:
+    completed = [operation for operation in history if operation.known]
+    if not history.operations:
+        return "the history has no operation"
+    if not completed:
+        failed = sum(operation.outcome is Outcome.FAIL for operation in history)
+        return f"no operation completed: {failed:,} failed, and {len(history) - failed:,} have no known result"
+    model = MODELS.get(result.model) if isinstance(result, Linearizability) else None
+    if isinstance(model, BuiltinModel) and all(map(model.rejected, completed)):
+        return "every operation that completed was refused, so nothing took effect"
+    return ""
+
+
+def history_coverage(
+    history: History, result: Linearizability | Serializability, strict: bool, steps_max: int
+) -> CheckCoverage:
+    """Record what the check of a history has covered."""
+    seen = {"operations": len(history), "completed": sum(operation.known for operation in history)}
+    if isinstance(result, Serializability):
+        name = "strict serializability" if strict else "serializability"
+    else:
+        name = result.model
+        seen["keys"] = len(result.keys)
+    return CheckCoverage((name,) if seen["completed"] else (), {"steps_max": steps_max}, seen)
+
+
+def correct_nodes(run: Any, deliveries: Iterable[Delivery]) -> list[str]:
+    """Return the nodes of a protocol cluster that must deliver every value: those that have not crashed or left.
+
+    A node that restarted or joined during the run was absent for a part of it. It counts only if it delivered anything.
+    """
+    exempt = run.late_nodes - {delivery.node for delivery in deliveries}
+    down = (ProcessState.KILLED, ProcessState.CRASHED)
+    return [name for name in run.nodes if name not in exempt and run.life_of(name) not in down]
+
+
+def why_unfinished(run: Any) -> str:
+    """Explain why more deliveries are to be expected in a protocol cluster. Only a simulation knows its messages."""
+    if paused := [name for name in run.nodes if run.life_of(name) is ProcessState.PAUSED]:
+        return f"{paused[0]} is paused"
+    return "messages are still in flight" if hasattr(run, "under_way") and run.under_way() else ""
