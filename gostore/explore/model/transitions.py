@@ -325,9 +325,14 @@ class NodeTransitions:
     def view(self, number: int) -> Any:
         """Return a copy of the user's object in a node state, for reading only; None while the node is down."""
         state = self.states[number]
-        if state.view is None and state.app >= 0:
-            state.view = self._apps[state.node].view(state.app, state.disk, state.life)
-        return state.view
+        if state.view is not None or state.app < 0:
+            return state.view
+        apps = self._apps[state.node]
+        view = apps.view(state.app, state.disk, state.life)
+        # Each view assigns the node's globals and class attributes anew, so one that needs them cannot be kept.
+        if not (isinstance(apps, LocalCallbacks) and apps.has_variables(state.app)):
+            state.view = view
+        return view
 
 
 class _EffectCollector:

@@ -28,6 +28,8 @@ def is_random_independent(nodes: NodeTransitions, others: NodeTransitions, *, lo
                 return False
             if looks_inside and key_of(nodes.view(here.state)) != key_of(others.view(there.state)):
                 return False
+            if looks_inside and nodes.states[here.state].app >= 0 and nodes.states[here.state].view is None:
+                return False  # the invariant may read variables outside the object, which a view's key does not cover
             alike[here.state] = there.state
         return (
             alike[here.state] == there.state
