@@ -6,12 +6,14 @@ none of them has to guess the nodes, the requests or the property.
 
 from __future__ import annotations
 
+import functools
+import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, replace
-from typing import Any, Final, Self
+from dataclasses import KW_ONLY, dataclass, fields, replace
+from typing import Any, Final, ParamSpec, Self, TypeVar
 
 from gostore.check.custom_model import CustomModel, is_custom_model
-from gostore.check.deliveries import Delivered
+from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
@@ -21,6 +23,9 @@ BUDGET_MAX: Final = 50
 
 NODES_MAX: Final = 10_000
 """The largest number of nodes in a specification. An engine may have a lower limit, which it then reports."""
+
+P = ParamSpec("P")
+R = TypeVar("R")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +92,13 @@ class Specification:
             raise ConfigError(f"peek = {self.peek!r}: expected the name of a request, such as 'leader'")
         if self.peek is not None and self.always is None:
             raise ConfigError(f"peek = {self.peek!r}: the answers are for `always`, which is missing")
+        if self.kinds is not None and not (
+            isinstance(self.kinds, Mapping) and all(isinstance(kind, str | None) for kind in self.kinds.values())
+        ):
+            raise ConfigError(f"kinds = {self.kinds!r:.100}: expected a mapping such as {{'grab': 'acquire'}}")
+        is_of_deliveries = isinstance(self.check, Delivered) or (isinstance(self.check, str) and self.check in CHECKS)
+        if is_of_deliveries and (self.kinds or self.initial is not FROM_HISTORY):
+            raise ConfigError(f"initial and kinds are for a model of requests, but {self.check_name} checks deliveries")
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -110,6 +122,28 @@ class Specification:
     def replace(self, **changes: Any) -> Self:
         """Return a copy in which the given fields are changed."""
         return replace(self, **changes)
+
+
+def accepts_specification(engine: Callable[P, R]) -> Callable[P, R]:
+    """Decorate a function whose first parameter is a protocol or a specification, followed by fields of the latter.
+
+    If the caller passes a specification, the fields that it also passes replace those of the specification. The
+    function itself could not tell them from its defaults.
+    """
+    signature = inspect.signature(engine)
+    first = next(iter(signature.parameters))
+    names = [one.name for one in fields(Specification) if one.name != first]
+
+    @functools.wraps(engine)
+    def call(*args: P.args, **kwargs: P.kwargs) -> R:
+        if not isinstance(spec := args[0] if args else kwargs.get(first), Specification):
+            return engine(*args, **kwargs)
+        bound = signature.bind(*args, **kwargs)
+        if changes := {name: bound.arguments.pop(name) for name in names if name in bound.arguments}:
+            bound.arguments[first] = spec.replace(**changes)
+        return engine(*bound.args, **bound.kwargs)
+
+    return call
 
 
 def _name_of(function: Callable[..., object]) -> str:

@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.initial_value import FROM_HISTORY
+from gostore.check.specification import Specification, accepts_specification
 from gostore.lazy import callable_package
 
 if TYPE_CHECKING:
@@ -25,12 +27,15 @@ WORLDS_MAX: Final = 3_000_000
 LIMIT_S: Final = 45.0
 
 
+@accepts_specification
 def explore(
     protocol: Any,
-    nodes: int = 3,
+    nodes: int | Sequence[str] = 3,
     *,
     ask: Mapping[str, Sequence[Any]] | None = None,
     check: Any = None,
+    initial: Any = FROM_HISTORY,
+    kinds: Mapping[str, str | None] | None = None,
     always: Callable[[Mapping[str, Any]], object] | None = None,
     peek: str | None = None,
     timers: int = 2,
@@ -45,13 +50,17 @@ def explore(
 
     ``gs.explore(Turn, 3, ask={"n1": ["enter", "leave"], "n2": ["enter", "leave"]}, check="lock")``
 
+    ``protocol`` is a class, or a :class:`~gostore.check.specification.Specification`; further arguments then replace
+    its fields, as in ``gs.explore(spec, crashes=1)``. ``nodes`` is the number of nodes, or a list of their names.
+
     ``ask`` maps a node to the requests that its client sends, one after the other; ``("add", 5)`` is a request with
     arguments. Additional clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on.
 
     ``check`` is the property to verify, as for :func:`gostore.check`: a model of the requests (``"lock"``, ``"queue"``,
     ..., or a class with ``step``) or a check of deliveries (``"order"``, ``"agreement"``, ``"once"``). ``always`` is an
     invariant: a function that receives the nodes' objects by name and returns a description of the violation, or None.
-    With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``.
+    With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``. ``initial``
+    and ``kinds`` adapt a model, as for :func:`gostore.check`.
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     power failures, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
@@ -61,17 +70,19 @@ def explore(
     ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
     counterexamples have steps, but no replay token.
 
-    The search stops after ``limit_s`` seconds or ``worlds_max`` global states, or when you interrupt it; the result
-    then reports how far it got. Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments, and
-    :class:`PolicyError` if the class holds a value that cannot be copied or compared.
+    The search stops after ``limit_s`` seconds or ``worlds_max`` global states, or when you interrupt it. The result is
+    then inconclusive, as it is if no property was given or evaluated. Raises :class:`ConfigError` or
+    :class:`BadRequest` for invalid arguments, and :class:`PolicyError` if the class holds a value that cannot be copied
+    or compared.
     """
-    from gostore.check.specification import Specification
     from gostore.explore.run import search
 
-    spec = Specification(
-        protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
-        always=always, peek=peek,
-    )  # fmt: skip
+    spec = protocol
+    if not isinstance(spec, Specification):
+        spec = Specification(
+            protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
+            initial=initial, kinds=kinds, always=always, peek=peek,
+        )  # fmt: skip
     return search(spec, start=start, limit_s=limit_s, worlds_max=worlds_max)
 
 

@@ -11,7 +11,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Walk
 from gostore.explore.model.clients import REQUESTS_MAX, InitialHistory
 from gostore.explore.model.global_state import Rules, Step
-from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
+from gostore.explore.model.monitors import AgreementMonitor, PlannedRequest, PropertyMonitor, Rejection
 from gostore.protocol.values import pack, unpack
 
 if TYPE_CHECKING:
@@ -47,10 +47,15 @@ def summarize_initial_history(
         waiting.remove(number)
         if isinstance(known, Rejection):
             raise ConfigError("start: the answers of this simulation are wrong already; look at them with gs.check")
+    # Whether a conflict of deliveries is a violation depends on what follows; the rules judge it in the first state.
+    earlier = judge.tolerant() if isinstance(judge, AgreementMonitor) else judge
     for delivery in cluster.deliveries:
-        known = judge.delivered(known, names.index(delivery.node), pack(delivery.value))
+        judge.observed.delivered = True
+        known = earlier.delivered(known, names.index(delivery.node), pack(delivery.value))
         if isinstance(known, Rejection):
             raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
+    if earlier is not judge:
+        judge.observed.deliveries.add(known)
     still_open = {number: first + operation for number, operation in cluster.open_requests().items()}
     calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
     waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from gostore.check.api import check as judged_history
+from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import (
     Token,
     describe_steps,
-    encode_steps,
-    hash_of,
 )
+from gostore.explore.coverage import NO_EXCEPTION, SearchCoverage
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
@@ -19,7 +20,7 @@ from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.monitors import LinearizabilityMonitor
 from gostore.explore.result import Exploration
 from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search.subsumption_search import Failure, Search, is_externally_visible
+from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup
 from gostore.usercode.runtime.resource_limits import lift
@@ -30,15 +31,15 @@ DOUBLES: Final = 1
 
 INTERRUPTED: Final = "it was interrupted"
 
+_NETWORKS: Final = {
+    "growing": "messages may get lost and arrive any number of times",
+    "once": f"messages may get lost, and {DOUBLES} may arrive twice",
+    "fifo": "messages arrive in order",
+}
+
+_DUPLICATES: Final = {"growing": "unlimited", "once": DOUBLES, "fifo": 0}
+
 AnySearch = Search | ReferenceSearch
-
-
-def has_no_effect(rules: Rules) -> bool:
-    """Return whether messages were delivered, but none changed a node's state or caused any response."""
-    arrived = [(state, outcome) for state, event, outcome in rules.nodes.callbacks_run() if event.kind == "message"]
-    return bool(arrived) and not any(
-        outcome.state != state or outcome.sent or is_externally_visible(outcome) for state, outcome in arrived
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +51,58 @@ class SearchReport:
     searches: list[AnySearch]
     worlds: int
 
+    def complete(self, rules: Rules, *, repeats: bool) -> Exploration:
+        """Build the result of a search that has visited every state. ``repeats``: duplicates may have an effect."""
+        coverage = SearchCoverage(self.config, rules)
+        vacuous, never = coverage.vacuity(), coverage.unanswered()
+        reason = vacuous or coverage.gap(crashes=self.budget.crashes > 0)
+        covered = rules.network if repeats else "growing"
+        verdict = f"Inconclusive: {reason}. Searched" if reason else "No order of messages breaks it"
+        sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self.worlds:,} worlds, complete."
+        if rules.nodes.answers.used:
+            sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
+        if (warning := never or coverage.ignored_messages()) and warning not in reason:
+            sentence += f" But {warning}."
+        checked = self._checked(coverage.properties(), {"duplicates": _DUPLICATES[covered]})
+        # A larger timer budget might allow a reply.
+        never = "" if self._timed() else never
+        result = Exploration(None, (), self.worlds, True, sentence, never=never, checked=checked)
+        result.reason, result.vacuous = reason, vacuous
+        return self._without_violation(result)
+
+    def unfinished(self, stopped: str) -> Exploration:
+        """Build the result of a search that was cut off for the reason ``stopped``."""
+        lift()  # it may have stopped for lack of memory
+        result = self._cut_off(stopped)
+        if stopped != INTERRUPTED and self.config.peek is None:
+            network, answers = self.searches[0].rules.network, self.searches[0].rules.nodes.answers.kind
+            self.searches.clear()  # free memory for the long random execution
+            growing = growing_attribute(self.config.rules(network, self.budget._replace(crashes=0), answers))
+            result.sentence += f" It may never end: {growing}." if growing else ""
+        return self._without_violation(result)
+
+    def _cut_off(self, stopped: str) -> Exploration:
+        coverage = SearchCoverage(self.config, self.searches[0].rules)
+        vacuous, level = coverage.vacuity(), max(search.level for search in self.searches)
+        sentence = f"Nothing found in {self.worlds:,} worlds, but {stopped}: {self._limits()}."
+        if level > 0:
+            sentence += f" All orders with up to {level - 1} timers and crashes were tried."
+        if vacuous:
+            sentence += f" In these worlds, {vacuous}."
+        checked = self._checked(coverage.properties(), {}, complete_fault_levels=level)
+        result = Exploration(None, (), self.worlds, False, sentence, checked=checked, stopped=stopped, vacuous=vacuous)
+        result.reason = f"{stopped}; {vacuous}" if vacuous else stopped
+        return result
+
+    def _without_violation(self, result: Exploration) -> Exploration:
+        """Attach the search's configuration to a result without a violation, and return that result."""
+        result.spec = self.config.spec
+        if self.config.start is None:
+            doubles = 0 if self.config.channels == "fifo" else DOUBLES
+            result._setup, result._always = self.config, self.config.spec.always
+            result._budget = self.budget._replace(doubles=doubles)
+        return result
+
     def _limits(self) -> str:
         config, (timers, crashes, _) = self.config, self.budget
         timed = self._timed()
@@ -57,84 +110,39 @@ class SearchReport:
                   (crashes, "power cut")]  # fmt: skip
         return ", ".join(plural(count, word) for count, word in counts if count)
 
-    def complete(self, rules: Rules, *, repeats: bool) -> Exploration:
-        """Build the result of a search that has visited every state. ``repeats``: duplicates may have an effect."""
-        network = {
-            "growing": "messages may get lost and arrive any number of times",
-            "once": f"messages may get lost, and {DOUBLES} may arrive twice",
-            "fifo": "messages arrive in order",
-        }[rules.network if repeats else "growing"]
-        sentence = f"No order of messages breaks it: {self._limits()}; {network}. {self.worlds:,} worlds, complete."
-        if rules.nodes.answers.used:
-            sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
-        never = self._vacuity_warning(rules)
-        if never or has_no_effect(rules):
-            sentence += f" But {never or 'no message changes anything'}."
-        # A larger timer budget might allow a reply.
-        never = "" if self._timed() else never
-        return self._without_violation(Exploration(None, (), self.worlds, True, sentence, never=never))
-
-    def _without_violation(self, result: Exploration) -> Exploration:
-        """Attach the search's configuration to a result without a violation, and return that result."""
-        if self.config.start is None:
-            doubles = 0 if self.config.channels == "fifo" else DOUBLES
-            result._setup, result._always = self.config, self.config.spec.always
-            result._budget = self.budget._replace(doubles=doubles)
-        return result
-
     def _timed(self) -> bool:
         """Return whether the protocol has set a timer in any state seen so far."""
         return any(state.timers for search in self.searches for state in search.rules.nodes.states)
 
-    def _vacuity_warning(self, rules: Rules) -> str:
-        """Return a warning if the result is vacuous: nothing happened, or some request was never answered; else ""."""
-        clients = rules.clients
-        if not clients.asks and rules.nodes.callbacks <= rules.count:
-            return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
-        for client, asks in enumerate(clients.asks):
-            answered = max(front.at[client] for front in clients.fronts) // 2
-            if answered < len(asks):
-                return f"no order answers {asks[answered].client}'s request {asks[answered].kind}"
-        return ""
-
-    def unfinished(self, stopped: str) -> Exploration:
-        """Build the result of a search that was cut off for the reason ``stopped``."""
-        lift()  # it may have stopped for lack of memory
-        worlds = self.worlds
-        sentence = f"Nothing found in {worlds:,} worlds, but {stopped}: {self._limits()}."
-        level = max(search.level for search in self.searches)
-        if level > 0:
-            sentence += f" All orders with up to {level - 1} timers and crashes were tried."
-        if stopped != INTERRUPTED and self.config.peek is None:
-            network, answers = self.searches[0].rules.network, self.searches[0].rules.nodes.answers.kind
-            self.searches.clear()  # free memory for the long random execution
-            growing = growing_attribute(self.config.rules(network, self.budget._replace(crashes=0), answers))
-            sentence += f" It may never end: {growing}." if growing else ""
-        return self._without_violation(Exploration(None, (), worlds, False, sentence))
+    def _checked(self, properties: tuple[str, ...], bounds: Mapping[str, Any], **seen: int) -> CheckCoverage:
+        """Return the record of what was checked, with further ``bounds`` and counts beside those of every search."""
+        config = self.config
+        scenario = {"nodes": len(config.names), "requests": sum(map(len, config.asks)), "channels": config.channels}
+        faults = {"timers": self.budget.timers, "crashes": self.budget.crashes}
+        counts = {"states": self.worlds, "completed_requests": len(config.observed.completed)}
+        return CheckCoverage(properties, {**scenario, **faults, **bounds}, counts | seen)
 
     def violation(self, rules: Rules, failure: Failure) -> Exploration:
         """Build the result that reports a counterexample."""
         worlds = self.worlds
         config, violation = self.config, failure.what
         result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), worlds, False, violation)
+        violated = {"always": config.spec.invariant_name, "failed": NO_EXCEPTION}.get(
+            failure.kind, config.spec.check_name
+        )
+        properties = dict.fromkeys((violated, *SearchCoverage(config, rules).properties()))
+        result.spec, result.checked = config.spec, self._checked(tuple(properties), {})
         result._setup, result._always = config, self.config.spec.always
+        token = Token.of(config, rules, failure.steps, failure.what, failure.kind)
         if config.start is None:
-            result._token = self._token(rules, failure)
+            result._token = token
             if failure.kind == "check":  # the check of a complete history gives the best description
                 result.found = result.sentence = result.replay().violation or violation
         else:
-            result._later = self._token(rules, failure)
+            result._later = token
             result.continued = JournalContinuation(config.start, rules, failure, self.config.spec.always, config.peek)
             if failure.kind == "check" and isinstance(rules.clients.judge, LinearizabilityMonitor):
-                judged = judged_history(history_after(config.start, rules, failure.steps), config.check)
+                history = history_after(config.start, rules, failure.steps)
+                judged = judged_history(history, config.check, initial=config.spec.initial, kinds=config.spec.kinds)
                 result.found = result.sentence = judged.sentence
         return result
-
-    def _token(self, rules: Rules, failure: Failure) -> Token:
-        config, steps = self.config, encode_steps(rules, failure.steps)
-        classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
-        return Token(
-            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
-            config.check if isinstance(config.check, str) else None, steps,
-            failure.what, failure.kind, classes,
-        )  # fmt: skip

@@ -6,7 +6,9 @@ import html
 from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
+from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
+from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.recoverability import NO_MORE
 from gostore.explore.diagnosis.trace_events import JournalContinuation
@@ -22,8 +24,11 @@ _UNKNOWN: Final = object()
 
 
 @dataclass(slots=True, repr=False)
-class Exploration:
-    """The result of :func:`gostore.explore`. It is true if the search was complete and found no violation.
+class Exploration(Verdict):
+    """The result of :func:`gostore.explore`. It is true only if ``outcome`` is ``"holds"``.
+
+    The outcome is ``"inconclusive"`` if the search was cut off or never evaluated a property; ``reason`` then says why.
+    ``checked`` lists the evaluated properties, the bounds and the counts. ``spec`` is what was searched.
 
     ``found`` describes the violation, or is None. ``steps`` is the counterexample, with one string per step. ``worlds``
     is the number of global states visited. ``complete`` says whether these are all the states within the bounds that
@@ -49,9 +54,23 @@ class Exploration:
     """The counterexample of a search with ``start``. Its steps are meaningful only from that starting state."""
     continued: JournalContinuation | None = None
     """For a search with ``start``, the counterexample as events that extend the journal of the starting run."""
+    spec: Specification = field(default_factory=Specification)
+    checked: CheckCoverage = field(default_factory=CheckCoverage)
+    reason: str = ""
+    stopped: str = ""
+    """The part of ``reason`` that says why the search was cut off, or ""."""
+    vacuous: str = ""
+    """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
 
-    def __bool__(self) -> bool:
-        return self.complete and self.found is None
+    @property
+    def outcome(self) -> CheckOutcome:
+        """``"holds"``, ``"violated"`` or ``"inconclusive"``."""
+        return outcome_of(self.found is not None, self.reason)
+
+    @property
+    def counterexample(self) -> Token | None:
+        """The counterexample as a decoded token, or None. After ``start``, its steps apply only to that state."""
+        return self._token if self._token is not None else self._later
 
     @property
     def token(self) -> str | None:

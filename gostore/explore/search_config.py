@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
+from gostore.explore.model.agreement import AgreementRules, TransientConflict
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory
 from gostore.explore.model.global_state import PEEK, Budget, Rules
-from gostore.explore.model.monitors import Check, PlannedRequest, make_monitor
+from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
+from gostore.explore.model.observations import Observations
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.protocol import prepare, programs
 from gostore.protocol.class_loading import Runnable
@@ -44,6 +46,7 @@ class Setup:
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
     spec: Specification = field(default_factory=Specification)
     """The specification from which this configuration was compiled."""
+    observed: Observations = field(default_factory=Observations)
 
     def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
@@ -59,17 +62,22 @@ class Setup:
         names = list(self.names)
         requests = {number: (ask.kind, ask.args) for number, ask in numbered.items()}
         if self.start is None:
-            judge = make_monitor(self.check, numbered, names)
+            judge = self._monitor(numbered)
             before = InitialHistory(judge.first)
         else:
             others = len(self.asks) * REQUESTS_MAX
-            judge = make_monitor(self.check, numbered | earlier_requests(self.start, names, others), names)
+            judge = self._monitor(numbered | earlier_requests(self.start, names, others))
             before = summarize_initial_history(judge, self.start, names, others)
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
         nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers)
         clients = Clients([list(asks) for asks in self.asks], judge, before)
-        return Rules(nodes, clients, network, budget, self.peek, self.start)
+        kind = AgreementRules if isinstance(judge, AgreementMonitor) and judge.rejects_conflicts else Rules
+        return kind(nodes, clients, network, budget, self.peek, self.start)
+
+    def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
+        spec, names = self.spec, list(self.names)
+        return make_monitor(self.check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=self.observed)
 
     def settled(self, work: Callable[[], T]) -> T:
         """Call ``work`` and return its result, restarting it whenever the protocol turns out to use untracked state.
@@ -80,6 +88,8 @@ class Setup:
         for _ in range(PARTS_MAX):
             try:
                 return work()
+            except TransientConflict:
+                continue
             except HiddenStateFound as error:
                 self.parts.add(error)
         raise BadRequest(f"more than {PARTS_MAX} global variables change: keep them in the class")

@@ -10,22 +10,27 @@ violated when none is left.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import combinations
 from typing import Any, Final, NamedTuple
 
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.initial_value import EMPTY, ValueReportingModel, with_initial_value
-from gostore.check.models import REFUSED, Call, Model, State, model_named
+from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
+from gostore.check.models import REFUSED, Call, FrozenValue, Model, State, freeze, model_named
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import NAMES, as_model
 from gostore.core.errors import BadRequest
+from gostore.explore.model.observations import DeliveryState, Observations
 from gostore.protocol.values import short, unpack
 
 WAITS: Final = "waits for the answer to"
 """The phrase that a violation message uses for a request that never gets a reply."""
+
+_REFUSE_WITH_FALSE: Final = ("acquire", "release", "enqueue", "append", "add")
+"""The operations of built-in models for which the reply False is a refusal, if it leaves the state unchanged."""
 
 
 class PlannedRequest(NamedTuple):
@@ -47,15 +52,28 @@ class PropertyMonitor:
     """The base class of property monitors. By itself, it accepts every execution.
 
     ``first`` is the initial monitor state. :meth:`replied` and :meth:`delivered` take the current state, ``known``, and
-    return the next one or a :class:`Rejection`. ``waiting`` lists the requests that are in flight.
+    return the next one or a :class:`Rejection`. ``waiting`` lists the requests that are in flight. Each monitor
+    records what it sees in ``observed``.
     """
 
     first: Any = None
+    judges_end = False
+    """Whether :meth:`at_end` can report a violation."""
+
+    def __init__(self, observed: Observations | None = None) -> None:
+        self.observed = observed or Observations()
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
+        self._record_reply(request, completed=ok)
         return known
 
+    def _record_reply(self, request: int, *, completed: bool) -> None:
+        self.observed.answered.add(request)
+        if completed:
+            self.observed.completed.add(request)
+
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
+        self.observed.delivered = True
         return known
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
@@ -73,53 +91,75 @@ class PartialLinearization(NamedTuple):
     after: tuple[int | Call, ...]
 
 
+Linearizations = tuple[tuple[str, frozenset[PartialLinearization]], ...]
+"""The possible linearizations of each key, sorted by key."""
+
+
 class LinearizabilityMonitor(PropertyMonitor):
     """Monitors whether the replies to clients are linearizable for a model such as a lock or a queue.
 
-    ``asks`` maps request numbers to requests.
+    ``asks`` maps request numbers to requests. ``initial`` and ``kinds`` are as for ``gs.check``.
+
+    All keys have the same initial value, which may be unknown. The monitor's state is therefore a set of
+    :data:`Linearizations`, with one member for each initial value that is still possible. With a single key, one member
+    covers all initial values, so that the first write merges them.
     """
 
-    def __init__(self, model: str | CustomModel, asks: Mapping[int, PlannedRequest]) -> None:
+    judges_end = True
+
+    def __init__(
+        self,
+        model: str | CustomModel,
+        asks: Mapping[int, PlannedRequest],
+        *,
+        initial: Any = FROM_HISTORY,
+        kinds: Mapping[str, str | None] | None = None,
+        observed: Observations | None = None,
+    ) -> None:
+        super().__init__(observed)
         self._model: Model = model_named(model) if isinstance(model, str) else model
-        firsts = [self._model]
-        if isinstance(self._model, ValueReportingModel):  # the initial value may be any empty value, as in `gs.check`
-            firsts += [with_initial_value(self._model, value) for value in EMPTY]
-        self._firsts = frozenset(PartialLinearization(first.initial, ()) for first in firsts)
         self._asks = asks
-        self._operations = _operations(model, asks)
-        self._open = {number: self._model.call(operation) for number, operation in self._operations.items()}
+        self.operations = _operations(model, asks, kinds)
+        """The requests as operations of the model, by number, without those that ``kinds`` omits."""
+        self._keys = {number: repr(freeze(operation.key)) for number, operation in self.operations.items()}
+        self._open = {number: self._model.call(operation) for number, operation in self.operations.items()}
         self._answers: dict[tuple[int, bool, bytes], Call | None] = {}
-        self.first = ()
-        """The initial monitor state. A state pairs each key that has been used with its possible linearizations."""
+        keys = sorted(set(self._keys.values()))
+        firsts = [PartialLinearization(state, ()) for state in _initial_states(self._model, initial)]
+        groups = [frozenset(firsts)] if len(keys) == 1 else [frozenset([first]) for first in firsts]
+        self.first = frozenset(tuple((key, group) for key in keys) for group in groups)
 
     def _call(self, request: int, ok: bool, data: bytes) -> Call | None:
         """Convert a request and its reply to a call of the sequential specification; None if it had no effect."""
         if (request, ok, data) not in self._answers:
             call = None
             if ok:
-                operation = replace(self._operations[request], outcome=Outcome.OK, result=unpack(data))
+                operation = replace(self.operations[request], outcome=Outcome.OK, result=unpack(data))
                 call = self._model.call(operation)
             self._answers[request, ok, data] = call
         return self._answers[request, ok, data]
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
-        if request not in self._operations:
-            return known
-        call = self._call(request, ok, data)
-        key = repr(self._operations[request].key)
-        by_key = dict(known)
-        explanations = by_key.get(key, self._firsts)
-        others = tuple(other for other in waiting if other != request and other in self._operations
-                       and repr(self._operations[other].key) == key)  # fmt: skip
-        remaining: set[PartialLinearization] = set()
-        for explanation in explanations:
-            remaining.update(self._fitting(explanation, request, call, others))
-        if not remaining:
+        if request not in self.operations:
+            return super().replied(known, request, ok, data, waiting)
+        call, key = self._call(request, ok, data), self._keys[request]
+        self._record_reply(request, completed=call is not None and not self._is_refusal(call))
+        others = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
+        possible: set[Linearizations] = set()
+        for by_key in map(dict, known):
+            by_key[key] = frozenset(
+                fitting for before in by_key[key] for fitting in self._fitting(before, request, call, others)
+            )
+            if by_key[key]:
+                possible.add(tuple(by_key.items()))
+        if not possible:
             ask = self._asks[request]
             answer = short(unpack(data)) if ok else "refused"
             return Rejection(f"the answer to {ask.client}'s {ask.kind}, {answer}, fits no order of the requests")
-        by_key[key] = frozenset(remaining)
-        return tuple(sorted(by_key.items()))
+        return frozenset(possible)
+
+    def _is_refusal(self, call: Call) -> bool:
+        return call.reads and call.kind in _REFUSE_WITH_FALSE and not isinstance(self._model, CustomModel)
 
     def _fitting(
         self, explanation: PartialLinearization, request: int, call: Call | None, others: tuple[int, ...]
@@ -167,47 +207,66 @@ class LinearizabilityMonitor(PropertyMonitor):
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a request that is still unanswered at the end of an execution, or return "" if there is none.
 
-        A request counts only if the sequential specification would let it complete in every possible linearization,
-        such as a request for a lock that is free.
+        Waiting is a violation only if every possible linearization lets one of the waiting requests complete, such as a
+        request for a lock that is free.
         """
-        by_key = dict(known)
-        for request in waiting:
-            if request not in self._operations:
-                continue
-            key = repr(self._operations[request].key)
-            explanations = by_key.get(key, self._firsts)
-            if all(self._runs(state, (*after, request)) for state, after in explanations):
-                ask = self._asks[request]
+        for key in dict.fromkeys(self._keys[request] for request in waiting if request in self._keys):
+            requests = [request for request in waiting if self._keys.get(request) == key]
+            enabled = [
+                [request for request in requests if request in after or self._runs(state, (*after, request))]
+                for by_key in map(dict, known)
+                for state, after in by_key[key]
+            ]
+            if all(enabled):
+                ask = self._asks[min(map(min, enabled))]
                 return f"{ask.client} {WAITS} {ask.kind}, and nothing is under way that could bring it"
         return ""
 
 
-def _operations(model: str | CustomModel, asks: Mapping[int, PlannedRequest]) -> dict[int, Operation]:
+def _initial_states(model: Model, initial: Any) -> list[State]:
+    """Return the states in which the model may start. As in ``gs.check``, an unknown value may be any empty one."""
+    if initial is not FROM_HISTORY and initial is not MODELS_OWN:
+        return [with_initial_value(model, initial).initial]
+    empty = EMPTY if initial is FROM_HISTORY and isinstance(model, ValueReportingModel) else ()
+    return [model.initial, *(with_initial_value(model, value).initial for value in empty)]
+
+
+def _operations(
+    model: str | CustomModel, asks: Mapping[int, PlannedRequest], kinds: Mapping[str, str | None] | None
+) -> dict[int, Operation]:
     """Convert the requests to operations of ``model``, by number. Raises :class:`BadRequest` for an unknown one."""
     history = History(REQUESTS)
-    for ask in asks.values():
-        history.invoke(ask.client, ask.kind, None, {"node": ask.node, "args": list(ask.args)})
-    return dict(zip(asks, as_model(history, model), strict=True))
+    numbers = {
+        history.invoke(ask.client, ask.kind, None, {"node": ask.node, "args": list(ask.args)}).id: number
+        for number, ask in asks.items()
+    }
+    return {numbers[operation.id]: operation for operation in as_model(history, model, kinds)}
 
 
 class DeliveryMonitor(PropertyMonitor):
-    """Monitors a property of deliveries: total order, agreement, no duplicates, or a user-defined check."""
+    """Monitors a safety property of deliveries: total order, no duplicates, or a user-defined check."""
 
     first: Any = ()
 
-    def __init__(self, check: str | Delivered, names: list[str]) -> None:
+    def __init__(self, check: str | Delivered, names: list[str], observed: Observations | None = None) -> None:
+        super().__init__(observed)
         self._check = check
-        self._late = check == "agreement"
         self._names = names
-        self._judged: dict[Any, str] = {}
+        self._judged: dict[DeliveryState, str] = {}
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
         per_node = dict(known)
         per_node[node] = (*per_node.get(node, ()), data)
         updated = tuple(sorted(per_node.items()))
-        return updated if self._late else Rejection(self._judge(updated)) if self._judge(updated) else updated
+        self.observed.delivered = True
+        violation = self._violation(updated)
+        return Rejection(violation) if violation else updated
 
-    def _judge(self, known: Any) -> str:
+    def _violation(self, known: DeliveryState) -> str:
+        """Describe a violation that no later delivery can undo, or return ""."""
+        return self._judge(known)
+
+    def _judge(self, known: DeliveryState) -> str:
         if known not in self._judged:
             delivered = [_Delivery(self._names[node], unpack(data)) for node, values in known for data in values]
             if isinstance(self._check, Delivered):
@@ -217,8 +276,54 @@ class DeliveryMonitor(PropertyMonitor):
                 self._judged[known] = violation.text if violation else ""
         return self._judged[known]
 
+
+class AgreementMonitor(DeliveryMonitor):
+    """Monitors agreement: conflicts in every state, and nodes that lag behind at the end of an execution.
+
+    :mod:`gostore.explore.model.agreement` defines conflicts, and decides whether they are violations.
+    """
+
+    judges_end = True
+
+    def __init__(self, names: list[str], observed: Observations | None = None) -> None:
+        super().__init__("agreement", names, observed)
+        self.rejects_conflicts = self.observed.conflicts_last is not False
+
+    def tolerant(self) -> AgreementMonitor:
+        """Return a monitor that tolerates conflicts, and whose observations do not count for the search."""
+        return AgreementMonitor(self._names, Observations(conflicts_last=False))
+
+    def _violation(self, known: DeliveryState) -> str:
+        self.observed.deliveries.add(known)
+        return self.conflict(known) if self.rejects_conflicts else ""
+
+    def conflict(self, known: DeliveryState) -> str:
+        """Describe the disagreement if two nodes have each delivered a value that the other has not; else ""."""
+        pairs = combinations(_value_sets(known).values(), 2)
+        return self._judge(known) if any(one - other and other - one for one, other in pairs) else ""
+
+    def has_caught_up(self, before: DeliveryState, now: DeliveryState) -> bool:
+        """Return whether each node that had delivered anything ``before`` has ``now`` delivered all values of then."""
+        earlier, later = _value_sets(before), _value_sets(now)
+        return all(values <= later[node] for values in earlier.values() for node in earlier)
+
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        return self._judge(known) if self._late else ""
+        self.observed.quiescent.add(known)
+        return self._judge(known)
+
+    def open_difference(self, ends: Collection[DeliveryState]) -> str:
+        """Describe an observed difference between nodes that none of the final states ``ends`` resolves; else ""."""
+        agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._judge(end)}
+        for known in sorted(self.observed.deliveries):
+            if difference := self._judge(known):
+                sets = _value_sets(known).items()
+                if not any(all(values <= end.get(node, set()) for node, values in sets) for end in map(dict, agreed)):
+                    return difference
+        return ""
+
+
+def _value_sets(known: DeliveryState) -> dict[int, frozenset[FrozenValue]]:
+    return {node: frozenset(freeze(unpack(data)) for data in values) for node, values in known}
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,14 +336,23 @@ class _Delivery:
 Check = str | CustomModel | Delivered
 
 
-def make_monitor(check: Check | None, asks: Mapping[int, PlannedRequest], names: list[str]) -> PropertyMonitor:
+def make_monitor(
+    check: Check | None,
+    asks: Mapping[int, PlannedRequest],
+    names: list[str],
+    *,
+    initial: Any = FROM_HISTORY,
+    kinds: Mapping[str, str | None] | None = None,
+    observed: Observations | None = None,
+) -> PropertyMonitor:
     """Create the monitor for ``check``. Raises :class:`BadRequest` if there is no check of that name."""
     if check is None:
-        return PropertyMonitor()
-    if isinstance(check, CustomModel):
-        return LinearizabilityMonitor(check, asks)
-    if isinstance(check, Delivered) or check in CHECKS:
-        return DeliveryMonitor(check, names)
-    if check in NAMES:
-        return LinearizabilityMonitor(check, asks)
+        return PropertyMonitor(observed)
+    name = check if isinstance(check, str) else ""
+    if name == "agreement":
+        return AgreementMonitor(names, observed)
+    if not isinstance(check, CustomModel) and (isinstance(check, Delivered) or name in CHECKS):
+        return DeliveryMonitor(check, names, observed)
+    if isinstance(check, CustomModel) or name in NAMES:
+        return LinearizabilityMonitor(check, asks, initial=initial, kinds=kinds, observed=observed)
     raise BadRequest(f"check = {check!r}: expected a function or one of {', '.join((*NAMES, *CHECKS))}")

@@ -1,0 +1,141 @@
+"""Decides whether a search without a violation has evaluated its properties on anything that could violate them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.explore.model.global_state import PEEK, Rules
+from gostore.explore.model.monitors import AgreementMonitor, DeliveryMonitor, LinearizabilityMonitor, PlannedRequest
+from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.search.subsumption_search import is_externally_visible
+from gostore.explore.search_config import Setup
+from gostore.protocol.values import unpack
+
+NO_EXCEPTION: Final = "no exception"
+"""The name of the property that every search checks: no callback of the class raises an exception."""
+
+_PEEK_EVENT: Final = Event("request", PEEK)
+
+
+def has_no_effect(rules: Rules) -> bool:
+    """Return whether messages were delivered, but none changed a node's state or caused any response."""
+    arrived = [(state, outcome) for state, event, outcome in rules.nodes.callbacks_run() if event.kind == "message"]
+    return bool(arrived) and not any(
+        outcome.state != state or outcome.sent or is_externally_visible(outcome) for state, outcome in arrived
+    )
+
+
+class SearchCoverage:
+    """What the executions of ``rules`` have exercised. Each method returns a clause that names a gap, or ""."""
+
+    def __init__(self, config: Setup, rules: Rules) -> None:
+        self._config, self._rules = config, rules
+        self._observed, self._monitor = config.observed, rules.clients.judge
+        self._peeks: list[tuple[int, Outcome]] = []
+        self._has_steps = False
+        for state, event, outcome in rules.nodes.callbacks_run():
+            if event == _PEEK_EVENT:
+                self._peeks.append((state, outcome))
+            elif state >= 0:
+                self._has_steps = True
+
+    def properties(self) -> tuple[str, ...]:
+        """Return the names of the properties that were evaluated."""
+        spec = self._config.spec
+        check = (spec.check_name,) if spec.check is not None and not self._unused_check() else ()
+        invariant = (spec.invariant_name,) if spec.always is not None and not self._unanswered_peek() else ()
+        return *check, *invariant, NO_EXCEPTION
+
+    def vacuity(self) -> str:
+        """Say why a property was never evaluated, or why the scenario never ran."""
+        spec = self._config.spec
+        if gap := self._idle() or self._unused_check() or self._unanswered_peek() or self._no_operation():
+            return gap
+        if spec.check is None and spec.always is None:
+            return "no property was given, so only exceptions were looked for; pass check= or always="
+        return ""
+
+    def gap(self, *, crashes: bool) -> str:
+        """Say which part of a property a complete search has not evaluated. ``crashes``: power cuts were allowed."""
+        return self._failed_peek() or self._unused_operation() or self._open_agreement(crashes)
+
+    def unanswered(self) -> str:
+        """Name a request that no execution answers."""
+        return self._idle() or next(
+            (self._fate(number, ask) for number, ask in self._requests() if number not in self._observed.answered), ""
+        )
+
+    def ignored_messages(self) -> str:
+        """Say that messages arrived, but that none changed a node's state or caused any response."""
+        return "no message changes anything" if has_no_effect(self._rules) else ""
+
+    def _requests(self) -> Iterator[tuple[int, PlannedRequest]]:
+        for client, asks in enumerate(self._config.asks):
+            yield from enumerate(asks, client * REQUESTS_MAX)
+
+    def _fate(self, number: int, ask: PlannedRequest) -> str:
+        """Describe a request that never completed."""
+        if number in self._observed.answered:
+            return f"every order refuses {ask.client}'s request {ask.kind}"
+        return f"no order answers {ask.client}'s request {ask.kind}"
+
+    def _idle(self) -> str:
+        if self._has_steps or self._observed.delivered or any(self._config.asks):
+            return ""
+        return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
+
+    def _no_operation(self) -> str:
+        """Report requests of which none completes. A request that leads to a delivery needs no reply."""
+        if self._observed.completed or self._observed.delivered or not any(self._config.asks):
+            return ""
+        return f"no request completed: {self._fate(*next(self._requests()))}"
+
+    def _unused_check(self) -> str:
+        name = self._config.spec.check_name
+        if isinstance(self._monitor, DeliveryMonitor) and not self._observed.delivered:
+            return f"no node delivers anything, so {name!r} was never evaluated"
+        if isinstance(self._monitor, LinearizabilityMonitor):
+            if self._observed.completed & self._monitor.operations.keys():
+                return ""
+            cause = self._unused_operation() or "no request is an operation of the model"
+            return f"{cause}, so {name!r} was never evaluated"
+        return ""
+
+    def _unused_operation(self) -> str:
+        """Name a kind of operation that was requested but never completed: writes alone cannot violate a register."""
+        if not isinstance(self._monitor, LinearizabilityMonitor):
+            return ""
+        operations = self._monitor.operations
+        used = {operations[number].kind for number in self._observed.completed & operations.keys()}
+        for number, ask in self._requests():
+            if number in operations and operations[number].kind not in used:
+                return self._fate(number, ask)
+        return ""
+
+    def _unanswered_peek(self) -> str:
+        spec = self._config.spec
+        replies = (reply for _, outcome in self._peeks for reply in outcome.told.replies if reply[0] == PEEK)
+        if spec.peek is None or any(ok and unpack(data) is not None for _, ok, data in replies):
+            return ""
+        cause = self._failed_peek() or f"no node ever answers peek={spec.peek!r} with a value"
+        return f"{cause}, so {spec.invariant_name} saw only None"
+
+    def _failed_peek(self) -> str:
+        nodes = self._rules.nodes
+        for state, outcome in self._peeks:
+            if outcome.failed is not None:
+                failure = self._rules._explain(nodes.states[state].node, outcome.failed).partition("\n")[0]
+                return f"peek={self._config.peek!r} raises an exception ({failure})"
+        return ""
+
+    def _open_agreement(self, crashes: bool) -> str:
+        """Report nodes that differ in executions whose end, where agreement is judged, the search has not seen."""
+        if not isinstance(self._monitor, AgreementMonitor):
+            return ""
+        if crashes and (difference := self._monitor.open_difference(())):
+            return f"at times {difference}, and whether it catches up is not evaluated after a power cut"
+        if difference := self._monitor.open_difference(self._observed.quiescent):
+            return f"at times {difference}, and no such execution comes to an end at which agreement can be evaluated"
+        return ""

@@ -1,0 +1,101 @@
+"""The safety part of the property "agreement": two nodes have decided differently, and will not agree later.
+
+Agreement requires that all nodes that deliver anything deliver the same values. A node may lag behind, so in general
+this can only be judged at the end of an execution. But timers and power cuts keep many executions from ever ending.
+
+Two nodes *conflict* if each has delivered a value that the other has not. In consensus, a conflict is the violation,
+and it can be detected in every state. In a broadcast with two senders, it is normal and disappears when the messages
+arrive. The first conflict tells the two apart: the execution is continued without further faults. If the conflict
+lasts, it is a violation, and so is every other one. If it disappears, the search starts again and tolerates conflicts;
+:mod:`gostore.explore.coverage` then decides whether the executions that ended are enough for a verdict.
+"""
+
+from __future__ import annotations
+
+import random
+from typing import Final
+
+from gostore.explore.model.clients import Clients
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.monitors import AgreementMonitor
+from gostore.explore.model.object_states import HiddenStateFound
+
+CONTINUATIONS: Final = 4
+"""The number of random continuations in which a conflict must last."""
+
+CONTINUATION_STEPS: Final = 1_000
+"""The length of a continuation that does not end by itself, such as one with a periodic timer."""
+
+TIMER_EVERY: Final = 20
+"""A timer may overtake messages only in every so many steps, so that timeouts neither starve nor prevent progress."""
+
+
+class TransientConflict(HiddenStateFound):
+    """Raised when a conflict turns out to disappear. Rules that are built afterwards tolerate conflicts."""
+
+
+class _TolerantClients(Clients):
+    """A view of other clients, with the same state numbers, whose monitor tolerates conflicts."""
+
+    def __init__(self, clients: Clients, monitor: AgreementMonitor) -> None:
+        vars(self).update(vars(clients))
+        self.judge, self._told = monitor.tolerant(), {}
+
+
+class AgreementRules(Rules):
+    """Transition rules that report the first conflict of deliveries only after confirming that it lasts."""
+
+    def again(self, network: str, budget: Budget) -> Rules:
+        return AgreementRules(self.nodes, self.clients, network, budget, self._peek, self._start)
+
+    def first(self) -> GlobalState:
+        world = self._tolerant(self.network, self.budget).first()
+        self._reject_conflict(world)
+        return world
+
+    def after(self, world: GlobalState, step: Step) -> GlobalState:
+        try:
+            return super().after(world, step)
+        except ViolationFound as error:
+            if error.kind == "check" and self._monitor.observed.conflicts_last is None:
+                self._reject_conflict(self._tolerant(self.network, self.budget).after(world, step))
+            raise
+
+    @property
+    def _monitor(self) -> AgreementMonitor:
+        assert isinstance(self.clients.judge, AgreementMonitor)
+        return self.clients.judge
+
+    def _tolerant(self, network: str, budget: Budget) -> Rules:
+        clients = _TolerantClients(self.clients, self._monitor)
+        return Rules(self.nodes, clients, network, budget, self._peek, self._start)
+
+    def _reject_conflict(self, world: GlobalState) -> None:
+        """Raise :class:`ViolationFound` if ``world`` has a lasting conflict, or else :class:`TransientConflict`."""
+        monitor = self._monitor
+        if not (conflict := monitor.conflict(self.clients.fronts[world.clients].known)):
+            return
+        if monitor.observed.conflicts_last is None:
+            monitor.observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
+        if not monitor.observed.conflicts_last:
+            raise TransientConflict(("", "agreement"))
+        raise ViolationFound(conflict, "check")
+
+    def _lasts(self, world: GlobalState, seed: int) -> bool:
+        """Return whether the nodes never catch up in a random continuation without loss, duplicates and crashes."""
+        budget = Budget(timers=CONTINUATION_STEPS)
+        rules = self._tolerant("fifo" if self.network == "fifo" else "once", budget)
+        fronts, choices = self.clients.fronts, random.Random(seed)
+        before, world = fronts[world.clients].known, world._replace(left=budget)
+        for number in range(1, CONTINUATION_STEPS + 1):
+            steps = [step for step in rules.steps(world) if step.kind != "lose"]
+            if not steps:
+                break
+            urgent = [step for step in steps if step.kind != "timer"] if number % TIMER_EVERY else []
+            try:
+                world = rules.after(world, choices.choice(urgent or steps))
+            except ViolationFound:  # a node has failed, so this continuation proves nothing about the conflict
+                return False
+            if self._monitor.has_caught_up(before, fronts[world.clients].known):
+                return False
+        return True

@@ -1,0 +1,29 @@
+"""The record of what the property monitors have seen, from which a search tells whether it has checked anything."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+DeliveryState = tuple[tuple[int, tuple[bytes, ...]], ...]
+"""The deliveries of an execution so far: (index of a node, its packed values in order), sorted by node."""
+
+
+@dataclass(slots=True)
+class Observations:
+    """What happened in at least one execution. All monitors of one search share it. Requests are given by number."""
+
+    answered: set[int] = field(default_factory=set)
+    """The requests that got any reply."""
+    completed: set[int] = field(default_factory=set)
+    """The requests that got a reply other than a refusal."""
+    delivered: bool = False
+    """Whether any node has delivered a value."""
+    deliveries: set[DeliveryState] = field(default_factory=set)
+    """The states that the check of agreement has reached."""
+    quiescent: set[DeliveryState] = field(default_factory=set)
+    """Those of ``deliveries`` in which an execution ended."""
+    conflicts_last: bool | None = None
+    """Whether nodes whose deliveries conflict fail to agree later; None until the first conflict occurs.
+
+    See :mod:`gostore.explore.model.agreement`.
+    """
