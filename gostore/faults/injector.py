@@ -111,6 +111,8 @@ class Faults(SyncTwins, ABC):
         self._names = names
         self._publish = publish
         self._active: list[Fault] = []
+        self._rules: dict[Fault, tuple[Callable[[], list[Link]], LinkFault, dict[Link, LinkFault]]] = {}
+        """For each active fault: a function that lists its links among the present nodes, its effect, and its links."""
 
     def __getattr__(self, word: str) -> Any:
         # This runs only for missing attributes. Tools such as copy and IPython probe for names that start with "_".
@@ -136,40 +138,49 @@ class Faults(SyncTwins, ABC):
     async def partition(self, *groups: Iterable[NodeLike] | NodeLike, one_way: bool = False) -> Fault:
         """Partition the network into groups: ``partition(["n1", "n2"], ["n3", "n4", "n5"])``.
 
-        If only one group is given, all other nodes form the second one. With ``one_way``, only messages from the first
-        group to the others are lost, and the opposite direction works. Nodes that are in no group keep all their links.
+        If only one group is given, all other nodes form the second one, including those that join later. With
+        ``one_way``, only messages from the first group to the others are lost, and the opposite direction works. Nodes
+        that are in no group keep all their links.
         """
         named = [self._group(group) for group in groups]
         if not named:
             raise BadRequest('partition needs groups of nodes, e.g. partition(["n1", "n2"]) against all others')
-        if len(named) == 1:
+        is_against_all = len(named) == 1
+        if is_against_all:
             named.append([name for name in self._names() if name not in named[0]])
         times = Counter(name for group in named for name in group)
         if twice := [name for name in times if times[name] > 1]:
             raise BadRequest(f"partition: {twice[0]} is in two groups; a node can only be in one group")
         if not all(named):
             raise BadRequest(f"partition: a group is empty; there are {', '.join(self._names())}")
-        links: list[Link] = []
-        for index, group in enumerate(named):
-            others = [name for other, names in enumerate(named) if other != index for name in names]
-            if index == 0 or not one_way:
-                links += [(source, target) for source in group for target in others]
+
+        def links() -> list[Link]:
+            sides = [named[0], [name for name in self._names() if name not in named[0]]] if is_against_all else named
+            cut: list[Link] = []
+            for index, group in enumerate(sides[:1] if one_way else sides):
+                others = [name for other, names in enumerate(sides) if other != index for name in names]
+                cut += [(source, target) for source in group for target in others]
+            return cut
+
         arguments: dict[str, Any] = {"groups": named}
         return await self._add("partition", arguments | ({"one_way": True} if one_way else {}), links, LinkFault(1.0))
 
     partition_sync = sync_twin(partition)
 
     async def isolate(self, node: NodeLike, *, direction: str = "both") -> Fault:
-        """Disconnect one node from all others.
+        """Disconnect one node from all others, including those that join later.
 
         ``direction`` is ``"out"`` (the node's messages are lost), ``"in"`` (it receives nothing) or ``"both"``.
         """
         name = self._node(node)
         if direction not in ("out", "in", "both"):
             raise BadRequest(f"direction = {direction!r}: allowed are out, in, both")
-        others = [other for other in self._names() if other != name]
-        links = [(name, other) for other in others if direction != "in"]
-        links += [(other, name) for other in others if direction != "out"]
+
+        def links() -> list[Link]:
+            others = [other for other in self._names() if other != name]
+            outgoing = [(name, other) for other in others if direction != "in"]
+            return outgoing + [(other, name) for other in others if direction != "out"]
+
         arguments = {"node": name} | ({"direction": direction} if direction != "both" else {})
         return await self._add("isolate", arguments, links, LinkFault(1.0))
 
@@ -180,8 +191,8 @@ class Faults(SyncTwins, ABC):
     ) -> Fault:
         """Delay messages by ``delay_s`` seconds plus a random time of up to ``jitter_s`` seconds.
 
-        ``source`` and ``target`` restrict the fault to messages from and to these nodes; None means all nodes. If both
-        are None, a round trip is delayed twice.
+        ``source`` and ``target`` restrict the fault to messages from and to these nodes; None means all nodes,
+        including those that join later. If both are None, a round trip is delayed twice.
         """
         effect = LinkFault(delay_s=check_seconds("delay_s", delay_s), jitter_s=check_seconds("jitter_s", jitter_s))
         arguments = {"delay_s": delay_s} | ({"jitter_s": jitter_s} if jitter_s else {})
@@ -235,10 +246,26 @@ class Faults(SyncTwins, ABC):
             return
         before = self._effects(self.links() if fault is None else fault.links)
         self._active = [other for other in self._active if fault is not None and other is not fault]
+        self._rules = {active: self._rules[active] for active in self._active}
         self._publish("heal", {"fault": fault.kind} if fault is not None else {})
         await self._change(before)
 
     heal_sync = sync_twin(heal)
+
+    async def cover_new_nodes(self) -> None:
+        """Extend the active faults on "all nodes" to the nodes that have joined. The cluster calls this itself."""
+        missing = [
+            (covered, link, effect)
+            for links, effect, covered in self._rules.values()
+            for link in links()
+            if link not in covered
+        ]
+        before = self._effects({link: None for _, link, _ in missing})
+        for covered, link, effect in missing:
+            covered[link] = effect
+        await self._change(before)
+
+    cover_new_nodes_sync = sync_twin(cover_new_nodes)
 
     # processes
 
@@ -353,19 +380,24 @@ class Faults(SyncTwins, ABC):
     async def _between(
         self, kind: str, arguments: dict[str, Any], source: NodesLike, target: NodesLike, effect: LinkFault
     ) -> Fault:
-        sources = list(self._names()) if source is None else self._group(source)
-        targets = list(self._names()) if target is None else self._group(target)
-        if source is not None:
-            arguments["source"] = sources
-        if target is not None:
-            arguments["target"] = targets
-        return await self._add(kind, arguments, [(a, b) for a in sources for b in targets if a != b], effect)
+        named = {"source": source, "target": target}
+        chosen = {side: self._group(nodes) for side, nodes in named.items() if nodes is not None}
 
-    async def _add(self, kind: str, arguments: dict[str, Any], links: list[Link], effect: LinkFault) -> Fault:
+        def links() -> list[Link]:
+            names = list(self._names())
+            return [(a, b) for a in chosen.get("source", names) for b in chosen.get("target", names) if a != b]
+
+        return await self._add(kind, arguments | chosen, links, effect)
+
+    async def _add(
+        self, kind: str, arguments: dict[str, Any], links: Callable[[], list[Link]], effect: LinkFault
+    ) -> Fault:
         if len(self._active) >= FAULTS_MAX:
             raise BadRequest(f"{FAULTS_MAX} network faults are already active; heal some first")
-        before = self._effects(links)
-        fault = Fault(kind, arguments, dict.fromkeys(links, effect))
+        covered = dict.fromkeys(links(), effect)
+        before = self._effects(covered)
+        fault = Fault(kind, arguments, covered)
+        self._rules[fault] = links, effect, covered
         self._active.append(fault)
         self._publish(kind, arguments)
         await self._change(before)

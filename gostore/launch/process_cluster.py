@@ -423,6 +423,8 @@ class ProcessClusterBase(Cluster):
         except GoStoreError:
             await self._forget_if_ended(process)
             raise
+        await self._tell_links(name)  # A removed node of the same name may have left faults behind.
+        await self.faults.cover_new_nodes()
         return name
 
     async def _forget_if_ended(self, process: Process) -> None:

@@ -305,6 +305,7 @@ class SimCluster(SimulatedCluster, Testbed):
         while name is None or name in self._machines:
             name, number = f"n{number}", number + 1
         machine = self._add_machine(name, settings)
+        await self.faults.cover_new_nodes()
         self._power_on(machine, tuple(self._joinable(other) for other in self._machines if other != name))
         await self._wait_started(machine)
         return name

@@ -209,6 +209,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
         record = self._add_place(name, self._program)
+        await self.faults.cover_new_nodes()
         self._names = NodeNames(self._places)
         self._power_on(record)
         self._meet()

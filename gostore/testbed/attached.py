@@ -124,6 +124,14 @@ class AttachedCluster(Testbed):
             elif member not in self.nodes:
                 self.nodes.add(NodeHandle(self, self._runner, member))
                 self._follow_again(member)
+                if self.faults.active:
+                    connection.env.tasks.start(self._cover_new_nodes(), name=f"faults of {member}")
+
+    async def _cover_new_nodes(self) -> None:
+        try:
+            await self.faults.cover_new_nodes()
+        except GoStoreError as error:
+            self._connected().env.log.warning("the active faults may not affect a new node: %s", error)
 
     def _on_event(self, event: Event) -> None:
         super()._on_event(event)

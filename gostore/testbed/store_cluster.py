@@ -102,7 +102,19 @@ class Testbed(Cluster):
         return wait_conditions.not_ready(statuses)
 
     async def _wait_added(self, name: str) -> None:
-        await self.wait_state(name, "online")
+        """Wait until the new node is online for all nodes that no active fault separates from it."""
+        blocked = [link for link, effect in self.faults.links().items() if name in link and effect.drop >= 1.0]
+        cut_off = {other for link in blocked for other in link} - {name}
+        if not cut_off:
+            await self.wait_state(name, "online")
+            return
+        not_seen = wait_conditions.not_seen_as(name, "online")
+
+        def missing(statuses: Statuses) -> Missing:
+            reachable = {other: status for other, status in statuses.items() if other not in cut_off}
+            return not_seen(reachable) if len(reachable) > 1 else [(name, "cannot reach any node; heal the network")]
+
+        await self.wait_until(missing, f"not every node sees {name} as online", READY_TIMEOUT_S)
 
     async def wait_settled(self, timeout_s: float = SETTLED_TIMEOUT_S) -> None:
         """Wait until membership, replication and repair are stable. Raises :class:`Timeout`.
