@@ -11,7 +11,7 @@ import msgpack
 from gostore.recordings.input_log import InputLogFile
 from gostore.recordings.recorder import BEGUN, DID, ENDED, MESSAGE, MET, REFUSED, REQUEST, SAVED, TIMER
 
-_LENGTHS: Final = {BEGUN: 7, MESSAGE: 5, TIMER: 3, REQUEST: 6, SAVED: 2, MET: 3, REFUSED: 3, DID: 3, ENDED: 3}
+_LENGTHS: Final = {BEGUN: 7, MESSAGE: 5, TIMER: 3, REQUEST: 6, SAVED: 2, MET: 3, REFUSED: 3, DID: 4, ENDED: 3}
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
 

@@ -10,11 +10,11 @@
 ``REFUSED`` time, reason: the node is flooding its cluster
 ``COPY``    a checkpoint: the fields of ``BEGUN``, then the state of the node; see :meth:`RecordingProtocol._copy`
 ``ENDED``   time, reason: recording has stopped
-``DID``     a checksum of the callback's actions, and the values that it read from clocks and similar sources
+``DID``     a checksum of the callback's actions, the values that it read from clocks, the timeouts that it set
 =========== =======================================================================================================
 
-``DID`` belongs to the preceding entry, and is omitted if the callback had no actions and read nothing. Times come from
-the machine's monotonic clock, in seconds since the cluster's start.
+``DID`` belongs to the preceding entry, and is omitted if the callback had no actions and read nothing. Earlier releases
+wrote no timeouts, and ignore them. Times come from the machine's monotonic clock, in seconds since the cluster's start.
 """
 
 from __future__ import annotations
@@ -156,10 +156,10 @@ class RecordingProtocol:
 
         def did(actions: list[Action]) -> list[Action]:
             if reads:
-                add((DID, checksum_actions(actions, core), tuple(reads[: READS_MAX + 1])))
+                add((DID, checksum_actions(actions, core), tuple(reads[: READS_MAX + 1]), timeouts_of(actions)))
                 reads.clear()
             elif actions:
-                add((DID, checksum_actions(actions, core), ()))
+                add((DID, checksum_actions(actions, core), (), timeouts_of(actions)))
             return actions
 
         def on_message(sender: str, data: bytes) -> list[Action]:
@@ -227,6 +227,11 @@ def checksum_actions(actions: Iterable[Action], core: Core) -> int:
             counts = type(action) is not Write or core.saves_repeat
             checksum = crc32(getattr(action, "data", b"") if counts else b"", checksum + 1 & 0xFFFFFFFF)
     return checksum
+
+
+def timeouts_of(actions: Iterable[Action]) -> tuple[float, ...]:
+    """Return the durations of the timers that a callback's actions set, in order."""
+    return tuple([action[1] for action in actions if type(action) is SetTimer])
 
 
 @functools.lru_cache(maxsize=10_000)

@@ -43,6 +43,8 @@ class RecordedStep(NamedTuple):
     kind: int
     what: tuple[Any, ...]
     did: tuple[int, list[Any]]
+    timeouts: tuple[float, ...] | None = ()
+    """The durations of the timers that the step set, or None if the release that recorded it did not store them."""
 
     def __str__(self) -> str:
         node, what = self.node, self.what
@@ -134,7 +136,7 @@ class Recording:
                     continue
                 if kind == DID:
                     if latest is not None:
-                        latest = latest._replace(did=(what[0], what[1]))
+                        latest = latest._replace(did=(what[0], what[1]), timeouts=tuple(what[2]) if what[2:] else None)
                     continue
                 if latest is not None:
                     yield latest

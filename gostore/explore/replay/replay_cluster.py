@@ -37,6 +37,7 @@ from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, 
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.checkpoints import ModuleVariables, restore_app
+from gostore.recordings.clock_constants import with_recorded_constants
 from gostore.recordings.memory_input_log import MemoryInputLog
 from gostore.recordings.recorder import (
     BEGUN,
@@ -113,7 +114,10 @@ class _ReplayProgram:
         life, _, saved, state, facts, *copied = start_step.what
         if saved is not None:
             unpack(saved)  # validate the nesting depth, because the protocol will decode it without that check
-        core = self._program.core(
+        program = self._program
+        if not facts["virtual"] and name in cluster.played.sources:
+            program = with_recorded_constants(program, cluster.played.sources[name][1])
+        core = program.core(
             name, peers, life=life, rng=rng if state is None else restored_state(state),
             clock=cluster.reads.clock(facts), saved=saved, note=note,
         )  # fmt: skip
@@ -229,6 +233,10 @@ class RecordedCluster(SimProtocolCluster):
         messages.
         """
         self.refusing: dict[str, Callable[[str], None]] = {}
+        self._postponed: set[tuple[str, str | bytes]] = set()
+        """The timers, as (node, key), that now run longer than they did, so they cannot expire at their recorded
+        step.
+        """
         self._always = always
         self._steps, self._until = steps, until
         self._step: RecordedStep | None = None
@@ -369,6 +377,8 @@ class RecordedCluster(SimProtocolCluster):
                 timers = {key_of_timer(timer): timer for timer, _ in driver.timers_left()}
                 if fields[0] not in timers:
                     raise self._end(f"{name} has no timer {timer_of(fields[0])!r}")
+                if (name, fields[0]) in self._postponed:
+                    raise self._end(f"the timer {timer_of(fields[0])!r} of {name} is not due yet")
                 self._post(name, driver.fire, timers[fields[0]])
             case 3:  # REQUEST
                 _, request_index, kind, args = fields
@@ -455,7 +465,20 @@ class RecordedCluster(SimProtocolCluster):
             if step.did[0] == 0 and self._is_last(step):
                 return []  # the node was killed during this callback, before any of its actions took effect
             self.parted = Divergence(self.taken, name, f"{name} answers differently at step {self.taken}: {step}")
+        if step is not None and step.kind != COPY and core.saves_repeat:
+            self._compare_timeouts(step, [action for action in actions if isinstance(action, SetTimer)])
         return actions
+
+    def _compare_timeouts(self, step: RecordedStep, timers: list[SetTimer]) -> None:
+        """Record a divergence if a step has set a timer with another duration than in the recording."""
+        if step.timeouts is None or len(step.timeouts) != len(timers):
+            return
+        for timer, recorded_s in zip(timers, step.timeouts, strict=True):
+            key = step.node, key_of_timer(timer.name)
+            (self._postponed.add if timer.seconds > recorded_s else self._postponed.discard)(key)
+            if timer.seconds != recorded_s and self.parted is None:
+                change = f"the timer {timer.name!r} to {timer.seconds:g} s instead of {recorded_s:g} s"
+                self.parted = Divergence(self.taken, step.node, f"{step.node} sets {change} at step {self.taken}")
 
     def _is_last(self, step: RecordedStep) -> bool:
         """Return whether ``step`` is the last recorded step of its node's incarnation."""

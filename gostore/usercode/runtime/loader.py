@@ -21,6 +21,7 @@ from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
+from gostore.usercode.runtime.virtual_time import VIRTUAL
 
 
 class Code:
@@ -53,7 +54,8 @@ class Code:
         Exceptions raised by the source propagate.
         """
         module = types.ModuleType(f"{kind}_{self.source.name}")
-        around[_SAME] = self._same
+        # A real node loads the class once, in a process of its own. Its replay must not share values either.
+        around[_SAME] = self._same if VIRTUAL in around else lambda number, value: value
         vars(module)["__builtins__"] = around
         # `dataclass` looks up the module by name while it processes a class.
         sys.modules[module.__name__] = module
