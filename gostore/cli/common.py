@@ -42,6 +42,16 @@ def command(function: Callable[..., Any]) -> Callable[..., Any]:
     return option(clear_errors(function))
 
 
+def json_or_text(text: str) -> Any:
+    """Parse a command-line value as JSON, or else keep it as a string. ``nil`` gives None, as in Jepsen histories."""
+    if text == "nil":
+        return None
+    try:
+        return json.loads(text)
+    except ValueError:
+        return text
+
+
 class UsageFailure(click.ClickException):
     """An error that kept a checking command from running its check. Its exit status differs from a violation's."""
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from gostore.cli.common import checking_command, escape_control_characters, print_json, wants_json
+from gostore.cli.common import checking_command, escape_control_characters, json_or_text, print_json, wants_json
 from gostore.core.errors import BadRequest
 
 
@@ -17,16 +17,29 @@ from gostore.core.errors import BadRequest
 @click.option("--nodes", default=3, show_default=True, type=click.IntRange(1, 16))
 @click.option(
     "--ask", multiple=True, metavar="NODE:REQUEST,...",
-    help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5).",
+    help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5). "
+    "Naming a node again adds another client.",
 )  # fmt: skip
 @click.option(
     "--check", metavar="NAME",
-    help="The property to check: lock, queue, set, log, counter, register; order, agreement or once.",
+    help="The property to check: lock, queue, set, log, counter, register, key_value; order, agreement, "
+    "consensus or once; or your own model, as FILE.py:CLASS.",
+)  # fmt: skip
+@click.option(
+    "--initial", metavar="VALUE",
+    help="The initial value of the model, as JSON or plain text. By default, a register starts with any empty value.",
+)  # fmt: skip
+@click.option(
+    "--kind", "kinds", multiple=True, metavar="REQUEST=OPERATION",
+    help="The operation of the model that a request means: --kind grab=acquire. --kind status= omits the request.",
 )  # fmt: skip
 @click.option(
     "--always", metavar="FUNCTION",
     help="An invariant in the file: a function that gets the nodes' objects by name and returns what is wrong.",
 )  # fmt: skip
+@click.option(
+    "--peek", metavar="REQUEST", help="Pass each node's reply to this request to the invariant, instead of its object."
+)
 @click.option("--timers", default=2, show_default=True, type=click.IntRange(0, 50), help="Timer expiries per run.")
 @click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
 @click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "fifo"]))
@@ -37,7 +50,10 @@ def explore(
     nodes: int,
     ask: tuple[str, ...],
     check: str | None,
+    initial: str | None,
+    kinds: tuple[str, ...],
     always: str | None,
+    peek: str | None,
     timers: int,
     crashes: int,
     channels: str,
@@ -45,29 +61,33 @@ def explore(
 ) -> None:
     """Model check a protocol class, and show the shortest counterexample.
 
-    The search tries every interleaving of messages, timers and crashes within the given bounds. The exit status is 1
-    for a violation, and 3 if the search is not complete.
+    The search tries every interleaving of messages, timers and crashes within the given bounds. The exit status is 0
+    if the properties hold, 1 for a violation, 2 if the file or an option is invalid, and 3 if the search is
+    inconclusive: it was cut off, or no property was given or evaluated.
     """
+    from gostore.check.initial_value import FROM_HISTORY
+    from gostore.check.specification import Specification
     from gostore.explore import explore as search
 
     module, protocol = load_class(where)
     invariant = None
     if always is not None and (invariant := getattr(module, always, None)) is None:
         raise BadRequest(f"--always {always}: {where.rpartition(':')[0]} has no such function")
-    result = search(
-        protocol, nodes, ask=_requests(ask), check=check, always=invariant, timers=timers, crashes=crashes,
-        channels=channels, limit_s=limit_s,
+    spec = Specification(
+        protocol, nodes, channels=channels, ask=_requests(ask), timers=timers, crashes=crashes, check=_check(check),
+        initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds), always=invariant,
+        peek=peek,
     )  # fmt: skip
+    result = search(spec, limit_s=limit_s)
     if wants_json():
         summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "worlds": result.worlds}
         summary |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
-        print_json(summary)
+        print_json(summary | result.verdict_fields())
     else:
         click.echo(escape_control_characters(str(result), lines=True))
         if result.token is not None:
             click.echo(f"\nToken: {result.token}")
-    if not result:
-        sys.exit(1 if result.found is not None else 3)
+    sys.exit(result.exit_status)
 
 
 def load_class(where: str) -> tuple[Any, Any]:
@@ -77,20 +97,51 @@ def load_class(where: str) -> tuple[Any, Any]:
     return load_reference(where, "class", context=where)
 
 
-def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:
-    """Parse the ``--ask`` options, such as ``n1:enter,add(5)``, into each node's list of requests."""
-    by_node: dict[str, list[Any]] = {}
+def _check(text: str | None) -> Any:
+    """Return the name of a built-in check, or the model class that ``FILE.py:CLASS`` names."""
+    from gostore.check.custom_model import is_custom_model
+
+    if text is None or ":" not in text:
+        return text
+    _, model = load_class(text)
+    if not is_custom_model(model):
+        raise BadRequest(f"--check {text}: a model needs a method step(state, operation)")
+    return model
+
+
+def _kinds(texts: tuple[str, ...]) -> dict[str, str | None] | None:
+    """Parse the ``--kind`` options, such as ``grab=acquire``, into the operation of each request."""
+    kinds: dict[str, str | None] = {}
     for text in texts:
-        node, colon, requests = text.partition(":")
+        request, equals, operation = text.partition("=")
+        if not (request and equals) or request in kinds:
+            raise BadRequest(f"--kind {text}: expected REQUEST=OPERATION, such as grab=acquire, once for each request")
+        kinds[request] = operation or None
+    return kinds or None
+
+
+def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:
+    """Parse the ``--ask`` options, such as ``n1:enter,add(5)``, into each client's list of requests.
+
+    Each option is one client. A node that is named again gets the clients ``n1/2``, ``n1/3`` and so on.
+    """
+    by_client: dict[str, list[Any]] = {}
+    named = {text.partition(":")[0] for text in texts}
+    for text in texts:
+        client, _, requests = text.partition(":")
+        if client in by_client:
+            if "/" in client:
+                raise BadRequest(f"--ask {text}: the client {client} is named twice; list its requests in one --ask")
+            further = (f"{client}/{number}" for number in range(2, len(texts) + 2))
+            client = next(name for name in further if name not in named and name not in by_client)
         try:
-            calls = ast.parse(f"[{requests}]", mode="eval").body if colon and requests else None
-            items = calls.elts if isinstance(calls, ast.List) else []
-            by_node[node] = [_request(item) for item in items]
-        except (SyntaxError, ValueError):
-            by_node[node] = []
-        if not by_node[node]:
+            calls = ast.parse(f"[{requests}]", mode="eval").body
+            by_client[client] = [_request(item) for item in (calls.elts if isinstance(calls, ast.List) else [])]
+        except (SyntaxError, ValueError, TypeError):
+            by_client[client] = []
+        if not by_client[client]:
             raise BadRequest(f"--ask {text}: expected NODE:REQUEST,..., such as n1:enter,leave or n1:add(5),read")
-    return by_node or None
+    return by_client or None
 
 
 def _request(item: Any) -> tuple[Any, ...]:
@@ -98,4 +149,6 @@ def _request(item: Any) -> tuple[Any, ...]:
     name = item.func if isinstance(item, ast.Call) else item
     if not isinstance(name, ast.Name):
         raise ValueError("a request begins with its name")
+    if isinstance(item, ast.Call) and item.keywords:
+        raise ValueError("a request has no keyword arguments")
     return name.id, *(ast.literal_eval(arg) for arg in (item.args if isinstance(item, ast.Call) else ()))

@@ -71,6 +71,14 @@ class SearchCoverage:
         """Say that messages arrived, but that none changed a node's state or caused any response."""
         return "no message changes anything" if has_no_effect(self._rules) else ""
 
+    def silent_node(self) -> str:
+        """Name a node that agreement exempts in every execution, because it never delivers anything."""
+        if not isinstance(self._monitor, AgreementMonitor) or not self._observed.delivered:
+            return ""
+        delivering = {node for known in self._observed.deliveries for node, _ in known}
+        silent = [name for node, name in enumerate(self._config.names) if node not in delivering]
+        return f"{silent[0]} never delivers anything, and only nodes that deliver were compared" if silent else ""
+
     def _requests(self) -> Iterator[tuple[int, PlannedRequest]]:
         for client, asks in enumerate(self._config.asks):
             yield from enumerate(asks, client * REQUESTS_MAX)
