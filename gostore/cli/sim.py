@@ -7,8 +7,9 @@ from pathlib import Path
 
 import click
 
-from gostore.cli.common import FILE, FOLDER, command, report, say, seed_option, wants_json
+from gostore.cli.common import FILE, FOLDER, checking_command, report, say, seed_option, wants_json
 from gostore.core.errors import BadRequest
+from gostore.core.verdict import EXIT_STATUS
 
 
 @click.command()
@@ -61,14 +62,15 @@ from gostore.core.errors import BadRequest
     "--save", metavar="DIR", type=FOLDER,
     help="Write the journal and the space-time diagram of the first failing run (or of the replay) there.",
 )  # fmt: skip
-@command
+@checking_command
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
-    The same seed gives the same trace. A failing run prints a token for --replay.
+    The same seed gives the same trace. A failing run prints a token for --replay. The exit status is 0 if
+    all properties hold, 1 for a violation, 2 for invalid arguments, and 3 if the result is inconclusive.
     """
     from gostore.experiments import sim_command
     from gostore.experiments.soak import SoakPlan
@@ -83,5 +85,4 @@ def sim(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )
     report(summary, title="simulation")
-    if summary["violations"] or summary["unknown"]:
-        sys.exit(1)
+    sys.exit(EXIT_STATUS[summary["outcome"]])

@@ -24,15 +24,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
 from importlib.metadata import PackageNotFoundError, version
-from typing import TYPE_CHECKING, Any, Final, Self, cast, overload
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, cast, overload
 
 import msgpack
 
+from gostore.check.initial_value import FROM_HISTORY
+from gostore.check.specification import Specification
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.replay_token import TokenKind
+from gostore.core.verdict import CheckCoverage
 from gostore.experiments.code_version import commit
+from gostore.explore.replay.arguments import replay_specification
+from gostore.explore.replay.result import ReplayResult
 from gostore.faults import Step
 from gostore.recordings.recording import SUFFIX, Recording, as_recording
 from gostore.sim.errors import BreakpointReached
@@ -205,10 +210,11 @@ def _line(event: Event) -> str:
     return f"{event.time_s:12.6f} s  {event.node:<8} {event.kind} {data}"[:150]
 
 
-class Replay:
+class Replay(ReplayResult):
     """A reproduction of a ``gostore sim`` run from its replay token; see :func:`replay`.
 
-    ``differences`` lists version mismatches that may change the trace; :attr:`same` tells whether they did.
+    ``differences`` lists version mismatches that may change the trace; :attr:`same` tells whether they did. The
+    simulation runs when a result is first needed.
     """
 
     def __init__(self, token: Token) -> None:
@@ -245,6 +251,29 @@ class Replay:
     def same(self) -> bool:
         """Whether the replay's trace hash equals the hash stored in the token."""
         return self.run.trace_sha256 == self.token.trace_sha256
+
+    @property
+    def violation(self) -> str:
+        """The first violation of the replayed run, or "" if it has none. ``run.violations`` lists all of them."""
+        return next(iter(self.run.violations), "")
+
+    @property
+    def checked(self) -> CheckCoverage:
+        """The properties that the run's checks evaluated, its parameters, and its numbers of events and operations."""
+        return self.run.checked
+
+    def _gaps(self) -> list[str]:
+        if self.same:
+            return list(self.run.unknown)
+        causes = f" ({', '.join(self.differences)})" if self.differences else ""
+        return [*self.run.unknown, f"the run diverges: its trace differs from the one in the token{causes}"]
+
+    def turning_point(self, *, worlds_max: int = 0, limit_s: float = 0.0) -> NoReturn:
+        """Raise :class:`BadRequest`, because the model checker cannot search the states of the store."""
+        raise BadRequest(
+            "a run of `gostore sim` has no turning point, because the model checker searches only protocol classes; "
+            "diagram() shows the causes of the violation"
+        )
 
     @property
     def journal(self) -> Journal:
@@ -285,7 +314,7 @@ class Replay:
             pass
         return Moment(index, cluster.sim.now, cluster.states(), tuple(cluster.events), cluster)
 
-    def diagram(self, **options: Any) -> SpaceTime:
+    def space_time(self, **options: Any) -> SpaceTime:
         """Draw the causes of the violation as a space-time diagram. ``options`` go to :func:`gostore.viz.space_time`.
 
         The diagram shows the causal past of the event or reply that violated a property. If there is no such event, it
@@ -322,17 +351,15 @@ class Replay:
 def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> Replay: ...
 @overload
 def replay(
-    token: str, protocol: Any, *, always: Any = ..., others: Mapping[str, Any] | None = ...
-) -> CounterexampleReplay: ...
+    token: str, protocol: Any, *, check: Any = ..., always: Any = ..., others: Mapping[str, Any] | None = ...,
+    initial: Any = ..., kinds: Mapping[str, str | None] | None = ..., peek: str | None = ...,
+) -> CounterexampleReplay: ...  # fmt: skip
 @overload
 def replay(
-    token: Recording | os.PathLike[str],
-    protocol: Any,
-    *,
-    check: Any = ...,
-    always: Any = ...,
-    others: Mapping[str, Any] | None = ...,
-) -> RecordingReplay: ...
+    token: Recording | os.PathLike[str], protocol: Any, *, check: Any = ..., always: Any = ...,
+    others: Mapping[str, Any] | None = ..., initial: Any = ..., kinds: Mapping[str, str | None] | None = ...,
+    peek: str | None = ...,
+) -> RecordingReplay: ...  # fmt: skip
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
     protocol: Any = None,
@@ -341,35 +368,47 @@ def replay(
     check: Any = None,
     always: Any = None,
     others: Mapping[str, Any] | None = None,
+    initial: Any = FROM_HISTORY,
+    kinds: Mapping[str, str | None] | None = None,
+    peek: str | None = None,
 ) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
-    ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
-    cluster with the same history. ``check`` and ``always`` give the safety properties, as for :func:`gostore.explore`;
-    a class that handles "enter" and "leave" is checked as a lock. If the class has changed since the recording,
-    ``parted`` reports where it diverges. ``others`` maps nodes to the classes that they run instead of ``protocol``.
+    Every result is a :class:`~gostore.explore.replay.result.ReplayResult`, which is true only if the whole run was
+    reproduced and its properties hold.
 
-    A token from :func:`gostore.explore` contains no code, so pass the class too: ``gs.replay(found.token, Turn)``. Also
-    pass ``always`` and ``others`` if the search had them.
+    ``protocol`` is the class that the nodes ran, or a :class:`~gostore.check.specification.Specification`. The
+    arguments ``others``, ``check``, ``initial``, ``kinds``, ``always`` and ``peek`` are as for a specification, and
+    replace its fields. The nodes, channels and requests are always those of the recording or token.
+
+    ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
+    cluster with the same history. A recording stores no property; if only a class is given and all requests are "enter"
+    and "leave", it is checked as a lock. If the class has changed since the recording, ``parted`` reports where it
+    diverges.
+
+    A token from :func:`gostore.explore` stores the specification of its search, but no code. Pass the class too, as in
+    ``gs.replay(found.token, Turn)``, and also ``others``, the invariant and your own model if the search had them. The
+    replay asks for a missing one by name.
 
     Raises :class:`BadRequest` for an invalid token. It is also raised for a token from another Python version, whose
     traces differ, unless ``anyway`` is set. Other mismatches, such as another commit, are listed in ``differences``.
     """
+    spec = replay_specification(
+        protocol, others=others, check=check, initial=initial, kinds=kinds, always=always, peek=peek
+    )
     kind = replay_token.kind_of(token) if isinstance(token, str) else None
     if kind is not None:
         replay_token.reject_other_kinds(cast(str, token), TokenKind.SIMULATION, TokenKind.COUNTEREXAMPLE)
     elif _is_recording(token):
-        return _repeated(cast(Any, token), protocol, check, always, others)
-    if check is not None:
-        raise BadRequest("check: only the replay of a recording takes one; a token knows the check of its search")
+        return _repeated(as_recording(cast(Any, token)), spec, infers_check=not isinstance(protocol, Specification))
     if kind is TokenKind.COUNTEREXAMPLE:
-        if protocol is None:
-            raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
         from gostore.explore.replay.counterexample import replay as replay_steps
 
-        return replay_steps(cast(str, token), protocol, always=always, others=others)
+        return replay_steps(cast(str, token), spec)
     if protocol is not None:
         raise BadRequest("this token is from `gostore sim`, which runs no class of yours: gs.replay(token)")
+    if initial is not FROM_HISTORY or any(value is not None for value in (check, always, others, kinds)):
+        raise BadRequest("this token is from `gostore sim`, whose runs have their own checks: gs.replay(token)")
     parsed = token if isinstance(token, Token) else Token.parse(cast(str, token))
     here = _versions()["python"]
     if parsed.versions.get("python") != here and not anyway:
@@ -387,18 +426,10 @@ def _is_recording(token: Any) -> bool:
     return token.strip().endswith(SUFFIX) or os.path.exists(token)
 
 
-def _repeated(
-    token: Recording | str | os.PathLike[str], protocol: Any, check: Any, always: Any, others: Mapping[str, Any] | None
-) -> RecordingReplay:
+def _repeated(recording: Recording, spec: Specification, *, infers_check: bool) -> RecordingReplay:
     from gostore.explore.replay.recording_replay import replay_recording
     from gostore.play.request_discovery import infer_check
 
-    recording = as_recording(token)
-    if protocol is None:
-        raise BadRequest(
-            f"a recording needs the class that its nodes ran: gs.replay(recording, {recording.protocol}). "
-            "Its source code is in recording.sources"
-        )
-    if check is None and always is None:
-        check = infer_check([request.kind for request in recording.asked])
-    return replay_recording(recording, protocol, check=check, always=always, others=others)
+    if infers_check and spec.check is None and spec.always is None:
+        spec = spec.replace(check=infer_check([request.kind for request in recording.asked]))
+    return replay_recording(recording, spec)

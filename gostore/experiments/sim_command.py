@@ -4,17 +4,41 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
 from gostore.experiments.failure_report import Explanation, explain
 from gostore.experiments.replay import Token, replay
 from gostore.experiments.resumable import total_of
+from gostore.experiments.simulation import coverage_of_runs
 from gostore.experiments.soak import SoakPlan, soak, tallies
 
 VIOLATIONS_SHOWN_MAX: Final = 10
 
 Say = Callable[[str], None]
+
+
+@dataclass(frozen=True, slots=True)
+class SeedsVerdict(Verdict):
+    """The combined outcome of the runs of several seeds."""
+
+    outcome: CheckOutcome
+    checked: CheckCoverage
+    reason: str
+
+
+def _verdict_of(rows: Sequence[dict[str, Any]], plan: SoakPlan) -> SeedsVerdict:
+    """Combine the results of the runs: a violation in any of them takes precedence over an inconclusive check."""
+    checked = coverage_of_runs(
+        total_of(row["coverage"] for row in rows), sum(row["events"] for row in rows), seeds=len(rows),
+        nodes=plan.nodes, seconds=plan.seconds, faults=plan.profile,
+    )  # fmt: skip
+    violated = any(row["violations"] for row in rows)
+    unknown = (f"seed {row['seed']}: {row['unknown'][0]}" for row in rows if row["unknown"])
+    reason = "" if violated else next(unknown, "" if checked.seen["operations"] else "no operation completed")
+    return SeedsVerdict(outcome_of(violated, reason), checked, reason)
 
 
 def run_seeds(
@@ -53,6 +77,7 @@ def run_seeds(
         "violations": sum(bool(r["violations"]) for r in rows), "unknown": sum(bool(r["unknown"]) for r in rows),
         "coverage": total_of(r["coverage"] for r in rows),
         "runs": rows if len(rows) == 1 else [r for r in rows if r["violations"]],
+        **_verdict_of(rows, plan).verdict_fields(),
     }  # fmt: skip
     if explanation is not None:
         statistics["replay"] = explanation.to_dict()
@@ -78,7 +103,7 @@ def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> d
     return {
         "seeds": 1, "virtual_s": round(run.virtual_s, 3), "wall_s": round(run.wall_s, 3), "events": run.events,
         "trace_sha256": run.trace_sha256, "same": again.same, "violations": int(bool(run.violations)),
-        "unknown": int(bool(run.unknown)), "runs": [run.to_dict()],
+        "unknown": int(bool(run.unknown)), "runs": [run.to_dict()], **again.verdict_fields(),
     }  # fmt: skip
 
 

@@ -6,12 +6,13 @@ import asyncio
 import random
 import time
 from array import array
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
+from gostore.core.verdict import CheckCoverage
 from gostore.experiments.mixed_workload import Workload
 from gostore.experiments.run_checks import converge, coverage, judge
 from gostore.faults import Nemesis, Step, draw
@@ -28,6 +29,21 @@ SNAPSHOT_ENTRIES: Final = 16
 
 JUDGED: Final = ("db", "storage", "fs")
 """The event categories that the checks need, in addition to those that a journal always collects."""
+
+CLUSTER_PROPERTIES: Final = ("journal invariants", "no internal error", "bounded liveness", "replica convergence")
+"""The properties that every run checks, whatever its clients achieve."""
+
+CLIENT_PROPERTIES: Final = {
+    "operations": "linearizability", "transactions": "strict serializability", "sums": "constant sum of accounts",
+}  # fmt: skip
+"""Maps a coverage counter to the property that is checked on what it counts."""
+
+
+def coverage_of_runs(counts: Mapping[str, int], events: int, **bounds: Any) -> CheckCoverage:
+    """Return what simulated runs have checked, given their coverage counters, number of events and parameters."""
+    seen = {name: counts.get(name, 0) for name in CLIENT_PROPERTIES}
+    evaluated = [name for counter, name in CLIENT_PROPERTIES.items() if seen[counter]]
+    return CheckCoverage((*CLUSTER_PROPERTIES, *evaluated), bounds, {"events": events, **seen})
 
 
 @dataclass(slots=True)
@@ -60,6 +76,11 @@ class Run:
     @property
     def fine(self) -> bool:
         return not self.violations and not self.unknown
+
+    @property
+    def checked(self) -> CheckCoverage:
+        """The properties that this run has checked, its parameters, and its numbers of events and operations."""
+        return coverage_of_runs(self.coverage, self.events, nodes=self.nodes, seconds=self.seconds, faults=self.profile)
 
     @property
     def replay(self) -> str:

@@ -92,9 +92,13 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             return self._left
         return self._recorded(await self.attributes() if self._running else {})
 
+    def original_programs(self) -> dict[str, Runnable]:
+        """Return the user's protocol code of every node that has run, including the removed ones."""
+        return {name: self._others_run.get(name, self._program) for name in self._known}
+
     def _recorded(self, attributes: Mapping[str, Mapping[str, str]]) -> Recording:
         until_s = self._time()[0]
-        sources = {name: self._others_run.get(name, self._program).source for name in self._known}
+        sources = {name: program.source for name, program in self.original_programs().items()}
         return recording_of(self, read_input_logs(self._place.root), until_s, sources, attributes)
 
     async def _shut_down(self) -> None:

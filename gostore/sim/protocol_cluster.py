@@ -21,7 +21,6 @@ from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
-from gostore.lazy_views import load_view
 from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
@@ -110,6 +109,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         program, others, self._programs_end = open_programs(program, others)
         self._program = program
         self._places: dict[str, ProtocolNodeRecord] = {}
+        self._removed: dict[str, Runnable] = {}
         self._asked: dict[int, InFlightSimRequest] = {}
         self._last_request = 0
         self._attributes = AttributeRecorder(self.events.attributes)
@@ -219,7 +219,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def _remove_node(self, name: str) -> None:
         if self._places[name].life.alive:
             self._kill_node(name)
-        del self._places[name]
+        self._removed[name] = self._places.pop(name).program
         self.nodes.remove(name)
         self._names = NodeNames(self._places)
         self._meet()
@@ -376,18 +376,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 f"more: reproduce it from its seed, gs.simulate(..., seed={self.seed!r})"
             )
         attributes = {name: dict(attributes_of(app)) for name, app in self.apps().items()}
-        sources = {name: record.program.source for name, record in self._places.items()}
+        sources = {name: program.source for name, program in self.original_programs().items()}
         notes = [remembered.file(name) for name, remembered in self._notes]
         return recording_of(self, notes, self.sim.now, sources, attributes)
 
-    def turning_point(self, check: Any = None) -> Any:
-        """Find the step of this run after which a violation of ``check`` became unavoidable.
-
-        ``check`` is the property, in any form that ``gs.check`` accepts.
-        """
-        return load_view("repeat_run", "turning_point")(
-            self.run(self.recording()), self.programs(), check
-        ).turning_point()
+    def original_programs(self) -> dict[str, Runnable]:
+        """Return the user's protocol code of every node, including the removed ones."""
+        return self._removed | self.programs()
 
     # inspecting nodes
 

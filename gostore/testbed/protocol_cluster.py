@@ -18,6 +18,7 @@ from gostore.core.errors import BadRequest, NotSupported, RequestFailed, Timeout
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
+from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
 from gostore.usercode.runtime.error_reports import line_below, note_failure
@@ -208,6 +209,19 @@ class ProtocolCluster(Cluster):
         """
 
     recording_sync = sync_twin(recording)
+
+    @abstractmethod
+    def original_programs(self) -> dict[str, Runnable]:
+        """Return the user's protocol code of every node that has run, including the removed ones."""
+
+    def turning_point(self, check: Any = None) -> Any:
+        """Find the step of this run after which a violation became unavoidable, by replaying its recording.
+
+        ``check`` is a specification, or a property in any form that ``gs.check`` accepts. Raises :class:`BadRequest` if
+        there is no violation, or if the model checker cannot start from the states of this run.
+        """
+        replay = load_view("repeat_run", "turning_point")(self.recording_sync(), self.original_programs(), check)
+        return replay.turning_point()
 
     def situations(self, check: Any = None) -> Any:
         """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.

@@ -117,13 +117,13 @@ def test_a_lesson_is_run_and_replayed_as_such() -> None:
 
 def test_options_that_do_not_fit() -> None:
     status, _, output = gostore("sim", "--at", "5")
-    assert status == 1
+    assert status == 2
     assert "--at goes with --replay" in output
     status, _, output = gostore("sim", "--replication", "quorum", "--tally", "none.jsonl")
-    assert status == 1
+    assert status == 2
     assert "not with quorum: leave out the tally" in output
     status, _, output = gostore("sim", "--replay", "gs1.nonsense")
-    assert status == 1
+    assert status == 2
     assert "damaged" in output
     status, _, output = gostore("bench", "sim", "--vs", "dask")
     assert status == 1

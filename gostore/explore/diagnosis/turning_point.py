@@ -11,10 +11,11 @@ delayed*. To test a step, only its causal predecessors are executed. The other n
 send requests freely. The step qualifies if, whenever it is taken, every fault-free continuation violates the property.
 
 If no step qualifies, the first step that leads to a lost state is reported after all; if that is a client request, the
-last step, in which the violation occurs, is reported instead. A crash that leads to the first lost state is always
-reported, because the state that it erases is the bug. A timer expiry is not blamed if it starts the execution, since
-nothing would happen without it. Nor is it blamed if the node only resends a message: any message may be duplicated, and
-the receiver is responsible for detecting that.
+last step, in which the violation occurs, is reported instead, with the remark that no single step is to blame. The same
+holds if the initial state is already lost. A crash that leads to the first lost state is always reported, because the
+state that it erases is the bug. A timer expiry is not blamed if it starts the execution, since nothing would happen
+without it. Nor is it blamed if the node only resends a message: any message may be duplicated, and the receiver is
+responsible for detecting that.
 """
 
 from __future__ import annotations
@@ -84,6 +85,11 @@ class TurningPoint:
 
     If it is set, ``line`` refers to that earlier step.
     """
+    unavoidable_after: int | None = None
+    """If no single step is to blame, the number of steps after which the violation was unavoidable; otherwise None.
+
+    If it is set, ``step`` is the step in which the violation occurs.
+    """
 
     @property
     def hint(self) -> str:
@@ -95,6 +101,12 @@ class TurningPoint:
         """A sentence that describes both the turning point and the resulting violation."""
         if not self.step:
             return f"The initial state already violates the property: {self.violation}"
+        if self.unavoidable_after is not None:
+            since = f"after step {self.unavoidable_after}" if self.unavoidable_after else "from the start"
+            return (
+                f"No single step is to blame: {since}, no order of messages could avoid the violation. "
+                f"It occurs in step {self.step}: {self.text}"
+            )
         if not self.later:
             return (
                 f"An order of messages could have avoided the violation until the last step, {self.step}: {self.text}"
@@ -135,18 +147,21 @@ class _TurningPointSearch:
         self._course = course
         self._futures = futures
         self.complete = True
+        self.lost_after = len(course.steps)
+        """The number of steps after which the violation was unavoidable. :meth:`place` determines it."""
 
     def place(self) -> int:
         """Return the index of the turning point among the steps, counted from 0, or -1 if there are no steps."""
         steps = self._course.steps
-        first = last = len(steps) - 1
-        while first > 0 and self._is_lost(self._course.worlds[first]):
-            first -= 1
+        last = len(steps) - 1
+        while self.lost_after > 0 and self._is_lost(self._course.worlds[self.lost_after - 1]):
+            self.lost_after -= 1
+        first = max(self.lost_after - 1, 0)
         if last < 0 or is_power_cut(steps[first]):
-            return first
+            return min(first, last)
         begins = first == 0 and steps[0].kind == "timer"
         blamed = [index for index in range(first + begins, last) if not _only_repeats(self._course, index)]
-        fallback = first if first in blamed and steps[first].kind != "request" else last
+        fallback = first if self.lost_after and first in blamed and steps[first].kind != "request" else last
         return next((index for index in blamed if self._is_fatal(index)), fallback)
 
     def _is_lost(self, world: GlobalState) -> bool:
@@ -186,7 +201,7 @@ def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
 def turning_point(
     token: Token,
     found: Setup,
-    always: Invariant | None,
+    always: Invariant | None = None,
     *,
     violation: str = "",
     picture: Callable[[], Any] | None = None,
@@ -195,9 +210,11 @@ def turning_point(
 ) -> TurningPoint:
     """Find the turning point of the counterexample in ``token``.
 
-    ``found`` is the configuration of the search, ``violation`` is the check's description of the violation, and
-    ``picture`` draws the counterexample. Raises :class:`BadRequest` if the steps do not fit the class.
+    ``found`` is the configuration of the search, and ``always`` replaces the invariant of its specification.
+    ``violation`` is the check's description of the violation, and ``picture`` draws the counterexample. Raises
+    :class:`BadRequest` if the steps do not fit the class.
     """
+    always = found.spec.always if always is None else always
     what = (violation or token.what).partition("\n")[0]
     end_s = time.monotonic() + limit_s
 
@@ -233,6 +250,7 @@ def turning_point(
             index + 1, found.names[step.node], text, message, line, source,
             len(course.steps) - 1 - index, what, search.complete, low, picture, cut + 1,
             0 if undone is None else undone.place + 1,
+            search.lost_after if search.lost_after <= index == len(course.steps) - 1 else None,
         )  # fmt: skip
 
     return found.settled(look)

@@ -10,45 +10,82 @@ from collections.abc import Mapping
 from operator import attrgetter
 from typing import Any
 
-from gostore.check.api import check as check_run
 from gostore.check.history import Operation
-from gostore.check.specification import normalize_checks
+from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, Corrupt
+from gostore.core.verdict import CheckCoverage
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
+from gostore.explore.replay.arguments import replay_specification
 from gostore.explore.replay.divergence import explain_divergence
+from gostore.explore.replay.property_checks import PropertyChecks
+from gostore.explore.replay.recorded_invariant import RecordedInvariant
 from gostore.explore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
+from gostore.explore.replay.result import ReplayResult
 from gostore.explore.replay.turning_point import turning_point_of
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.protocol import auxiliary_programs, prepare, programs
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
 
 
-class RecordingReplay:
+class RecordingReplay(ReplayResult):
     """The result of replaying a recorded run in a simulated cluster; see :func:`gostore.replay`.
 
     ``cluster`` is paused after the last replayed step; you can read its ``history``, ``deliveries``, ``apps()``,
     ``events`` and ``failures``. ``steps`` lists all steps of the recording, and ``step`` is the number that were
-    replayed. ``parted`` is the point at which the class diverged from the recording, or None if it never did.
+    replayed. ``parted`` is the point at which the class diverged from the recording, or None if it never did. ``spec``
+    is the specification, with the recording's nodes and channels.
     """
 
     def __init__(
-        self, recording: Recording, programs: Mapping[str, Runnable], check: Any, always: Invariant | None,
-        until: int | None = None, steps: list[RecordedStep] | None = None,
+        self, recording: Recording, programs: Mapping[str, Runnable], spec: Specification, until: int | None = None,
+        steps: list[RecordedStep] | None = None,
     ) -> None:  # fmt: skip
-        self.recording = recording
-        self.steps = recording.steps() if steps is None else steps
-        self._programs, self._check, self._always = programs, check, always
-        last = len(self.steps) if until is None else until
-        self.cluster = RecordedCluster(recording, programs, self.steps, last, always)
-        self.cluster.start_sync()
-        self.violation = ""
-        """The description of the violation in the replayed run, or "" if there is none."""
+        self.recording, self.spec = recording, spec
+        self._programs = programs
+        self._checks = PropertyChecks(spec)
+        self._invariant = None if spec.always is None else RecordedInvariant(self._checks, programs)
+        try:
+            self.steps = recording.steps() if steps is None else steps
+            last = len(self.steps) if until is None else until
+            self.cluster = RecordedCluster(recording, programs, self.steps, last, self._invariant)
+            self.cluster.start_sync()
+        except (ValueError, TypeError, IndexError, KeyError, struct.error) as error:
+            raise Corrupt(
+                f"this recording cannot be replayed, because part of it is malformed: {error!r:.200}"
+            ) from error
+        if (raised := self.cluster.invariant_error) is not None:
+            self.cluster.stop_sync()
+            raised.add_note(f"while evaluating {spec.invariant_name} after step {self.step} of the recording")
+            raise raised
+        self._violation = ""
         self.broken_at: int | None = None
         """The number of the step after which the violation is present, or None."""
         self.about: tuple[Any, ...] = ()
         """The operations, deliveries or events that together show the violation."""
         self._judge()
+
+    @property
+    def violation(self) -> str:
+        """The description of the violation in the replayed run, or "" if none was found."""
+        return self._violation
+
+    @property
+    def checked(self) -> CheckCoverage:
+        """The properties that the replay evaluated, and how many steps, operations and deliveries it saw."""
+        return self._checks.coverage(self.cluster, self.step, len(self.steps))
+
+    def _gaps(self) -> list[str]:
+        gaps = self._checks.gaps()
+        if self._invariant is not None and self._invariant.absent:
+            gaps.append(f"the invariant was not evaluated while {min(self._invariant.absent)} was not running")
+        if self.parted is not None:
+            gaps.append(f"the run diverges from the recording: {self.parted}")
+        elif self.step < len(self.steps):
+            gaps.append(f"only {self.step:,} of the {len(self.steps):,} recorded steps were replayed")
+        gaps += [f"the inputs of {node} are missing: {why}" for node, why in self.recording.missing.items()]
+        if self.cluster.truncated:
+            gaps.append(f"the recording lacks the first steps of {', '.join(sorted(self.cluster.truncated))}")
+        return gaps
 
     @property
     def step(self) -> int:
@@ -67,18 +104,15 @@ class RecordingReplay:
     def _judge(self) -> None:
         cluster = self.cluster
         if cluster.wrong:
-            self.violation, self.broken_at = cluster.wrong, cluster.taken
+            self._violation, self.broken_at = cluster.wrong, cluster.taken
             return
         if cluster.failures:
             first = cluster.failures[0]
-            self.violation, self.about = str(first), (first.event,)
+            self._violation, self.about = str(first), (first.event,)
             self.broken_at = self._step_at(first.time_s)
             return
-        if self._check is None:
-            return
-        result = check_run(cluster, self._check)
-        if not result and result.verdict != "unknown":
-            self.violation, self.about = result.sentence, result.about
+        if (result := self._checks.find_violation(cluster)) is not None:
+            self._violation, self.about = result.sentence, result.about
             times = [time for fact in result.about if (time := _time_of(fact)) is not None]
             self.broken_at = self._step_at(max(times, default=result.time_s or cluster.sim.now))
 
@@ -90,23 +124,21 @@ class RecordingReplay:
         """Replay the same recording again, and pause after ``step`` steps."""
         if type(step) is not int or not 0 <= step <= len(self.steps):
             raise BadRequest(f"at({step!r}): this recording has the steps 1 to {len(self.steps):,}")
-        return RecordingReplay(self.recording, self._programs, self._check, self._always, step, self.steps)
+        return RecordingReplay(self.recording, self._programs, self.spec, step, self.steps)
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the run after which no message order could prevent the violation.
 
         After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
-        :class:`BadRequest` if there is no violation.
+        :class:`BadRequest` if there is no violation, or if the model checker cannot start from the states of this run.
         """
-        return turning_point_of(self, self._programs, self._check, self._always, worlds_max, limit_s)
+        return turning_point_of(self, worlds_max, limit_s)
 
     def space_time(self, **options: Any) -> Any:
         """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it."""
         if self.violation:
             return self.cluster.explain(self.violation, about=self.about, **options)
         return self.cluster.space_time(**options)
-
-    diagram = space_time
 
     @functools.cached_property
     def why(self) -> str:
@@ -117,10 +149,10 @@ class RecordingReplay:
         return explain_divergence(self.recording, self._programs, facts)
 
     def __repr__(self) -> str:
-        parts = [f"{self.violation or 'nothing is wrong'}, after {self.broken_at or self.step} steps"]
-        if self.parted is not None:
-            parts.append(f"the run diverges from the recording: {self.parted}{self.why and f'. {self.why}'}")
-        return "; ".join(parts)
+        text = self._summary(self.broken_at or self.step)
+        if self.violation and self.parted is not None:
+            text += f"; the run diverges from the recording: {self.parted}"
+        return f"{text}. {self.why}" if self.why else text
 
 
 def _time_of(fact: Any) -> float | None:
@@ -130,23 +162,31 @@ def _time_of(fact: Any) -> float | None:
     return time_s
 
 
-def replay_recording(
-    recording: Recording | str | os.PathLike[str], protocol: Any, *, check: Any = None, always: Invariant | None = None,
-    others: Mapping[str, Any] | None = None,
-) -> RecordingReplay:  # fmt: skip
-    """Replay a recording, or the recording in a file, with the class ``protocol``; see :func:`gostore.replay`."""
-    loaded = as_recording(recording)
-    program, overrides = prepare(protocol), programs(others, loaded.channels)
+def replay_recording(recording: Recording | str | os.PathLike[str], protocol: Any, **fields: Any) -> RecordingReplay:
+    """Replay a recording, or the recording in a file; see :func:`gostore.replay`.
+
+    ``protocol`` is a specification or a class. ``fields`` are those of :func:`replay_specification`. The nodes, their
+    channels and their inputs are those of the recording.
+    """
+    loaded, spec = as_recording(recording), replay_specification(protocol, **fields)
+    if spec.protocol is None:
+        raise BadRequest(
+            f"a recording needs the class that its nodes ran: gs.replay(recording, {loaded.protocol}). "
+            "Its source code is in recording.sources"
+        )
+    program, overrides = prepare(spec.protocol), programs(spec.others, loaded.channels)
     if unknown := [node for node in overrides if node not in loaded.nodes]:
         raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(loaded.nodes)}")
     used = dict.fromkeys(loaded.nodes, program) | auxiliary_programs(program) | overrides
-    try:
-        return RecordingReplay(loaded, {name: used[name] for name in loaded.nodes}, check, always)
-    except (ValueError, TypeError, IndexError, KeyError, struct.error) as error:
-        raise Corrupt(f"this recording cannot be replayed, because part of it is malformed: {error!r:.200}") from error
+    spec = spec.replace(nodes=loaded.nodes, channels=loaded.channels)
+    return RecordingReplay(loaded, {name: used[name] for name in loaded.nodes}, spec)
 
 
 def repeat_run(recording: Recording, programs: Mapping[str, Runnable], check: Any) -> RecordingReplay:
-    """Replay the recording of a simulation with its original classes. ``check`` is as for :func:`gostore.check`."""
-    _, always = normalize_checks(check, None)
-    return RecordingReplay(recording, programs, None if always is not None else check, always)
+    """Replay the recording of a cluster with the classes that its nodes ran.
+
+    ``check`` is a specification, or a property in any form that :func:`gostore.check` accepts.
+    """
+    spec = check if isinstance(check, Specification) else Specification(check=check)
+    others = {name: program for name, program in programs.items() if name in recording.nodes}
+    return replay_recording(recording, spec.replace(protocol=next(iter(programs.values())), others=others))

@@ -23,12 +23,11 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from operator import attrgetter, itemgetter
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.check.history import Operation
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
-from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
 from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
@@ -43,6 +42,7 @@ from gostore.recordings.recorder import (
     BEGUN,
     COPY,
     MESSAGE,
+    MET,
     REQUEST,
     RecordingProtocol,
     checksum_actions,
@@ -58,6 +58,9 @@ from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
 from gostore.sim.world import SimNode
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
+
+if TYPE_CHECKING:
+    from gostore.explore.replay.recorded_invariant import RecordedInvariant
 
 VIRTUAL_S_MAX: Final = 1e9
 MOMENT_S: Final = 1e-7
@@ -215,7 +218,7 @@ class RecordedCluster(SimProtocolCluster):
     """A simulated cluster that replays the first ``until`` steps of a recording when it starts, and pauses there."""
 
     def __init__(self, recording: Recording, programs: Mapping[str, Runnable], steps: list[RecordedStep], until: int,
-                 always: Invariant | None) -> None:  # fmt: skip
+                 invariant: RecordedInvariant | None) -> None:  # fmt: skip
         self.played = recording
         self.begun: dict[str, RecordedStep] = {}
         """Maps each node to the recorded step of its most recent start."""
@@ -227,8 +230,12 @@ class RecordedCluster(SimProtocolCluster):
         """The number of recorded steps that have been replayed."""
         self.wrong = ""
         """The invariant violation after the latest step, or "". A violation ends the replay."""
+        self.invariant_error: Exception | None = None
+        """The exception that the invariant raised, which ends the replay. It is no sign of a damaged recording."""
+        self.latest_step: dict[str, int] = {}
+        """Maps each node to the number of its most recent step."""
         first = {step.node: step for step in reversed(steps)}
-        self._truncated = {node for node, step in first.items() if step.kind == COPY or step.what[0] > 1}
+        self.truncated = {node for node, step in first.items() if step.kind == COPY or step.what[0] > 1}
         """The nodes whose log does not begin at their first start. Only the receivers' logs have their earlier
         messages.
         """
@@ -237,7 +244,11 @@ class RecordedCluster(SimProtocolCluster):
         """The timers, as (node, key), that now run longer than they did, so they cannot expire at their recorded
         step.
         """
-        self._always = always
+        self._invariant = invariant
+        self._original_programs = dict(programs)
+        self._final_step = {step.node: number for number, step in enumerate(steps, 1)}
+        self._founders = first.keys() & {steps[0].node, *steps[0].what[1]} if steps else set()
+        """The recorded nodes that were members of the cluster at the first step."""
         self._steps, self._until = steps, until
         self._step: RecordedStep | None = None
         self._operations: dict[int, Operation] = {}
@@ -250,6 +261,13 @@ class RecordedCluster(SimProtocolCluster):
         self._altered = {
             (event.node, event.data.get("message")) for event in recording.happened if event.kind == "altered"
         }  # fmt: skip
+        self._dropped = {tuple(event.data.get("cause", ())) for event in recording.happened if event.kind == "drop"}
+        self._receives_from_s = {
+            step.node: step.time_s
+            for step in steps
+            if step.kind == BEGUN and step.node in recording.attributes and step.node not in recording.ended
+        }
+        """Maps each node that runs at the end of the recording to the time of its last start."""
         reference = weakref.ref(self)
         names = recording.nodes
         _, programs, ends = open_programs(programs[names[0]], programs)
@@ -263,6 +281,19 @@ class RecordedCluster(SimProtocolCluster):
         self.channels = recording.channels
         self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.reads = _RecordedReads(lambda: self.sim.now)
+        self._outside: dict[str, Runnable] = {}
+        """The programs of the nodes that have not been added yet, or have been removed."""
+        for name in first.keys() - self._founders:
+            self._leave(name)
+
+    @property
+    def has_started(self) -> bool:
+        """Whether all nodes with which the cluster began have started."""
+        return self._founders <= self.begun.keys()
+
+    def original_programs(self) -> dict[str, Runnable]:
+        """Return the protocol code of every recorded node, without the wrapper that feeds it recorded values."""
+        return self._original_programs
 
     def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
         return _ReplayWire(self, place, node)
@@ -344,10 +375,27 @@ class RecordedCluster(SimProtocolCluster):
         return last_s + MOMENT_S / 2
 
     def _terminate(self, name: str, life: ProcessState) -> None:
-        if self._places[name].life.alive:
+        if name in self._places and self._places[name].life.alive:
             self._kill_node(name)
             self._places[name].life = life
             self._open = {number: one for number, one in self._open.items() if one[0] != name}
+
+    # membership
+
+    def _follow_membership(self, step: RecordedStep) -> None:
+        """Add a node at its first step, and remove the nodes that are missing among the peers that a step lists."""
+        if step.node in self._outside:
+            self._add_place(step.node, self._outside.pop(step.node))
+        if step.kind in (BEGUN, COPY, MET):
+            peers = step.what[0 if step.kind == MET else 1]
+            for name in sorted((self.begun.keys() & self._places.keys()) - {step.node, *peers}):
+                if self._final_step[name] < self.taken:  # otherwise, this node has just not heard of it yet
+                    self._leave(name)
+
+    def _leave(self, name: str) -> None:
+        self._terminate(name, ProcessState.KILLED)
+        self._outside[name] = self._places.pop(name).program
+        self.nodes.remove(name)
 
     # inputs of the nodes
 
@@ -355,8 +403,9 @@ class RecordedCluster(SimProtocolCluster):
         self._step = step
         self.reads.left = deque(step.did[1])
         name, fields = step.node, step.what
+        self.latest_step[name] = self.taken = self.taken + 1
+        self._follow_membership(step)
         slot = self._places[name]
-        self.taken += 1
         if step.kind in (BEGUN, COPY):
             self._terminate(name, ProcessState.KILLED)
             self.begun[name] = step
@@ -436,7 +485,7 @@ class RecordedCluster(SimProtocolCluster):
             if sent.data == data:
                 sent.arrived = True
                 return sent
-        if not known and (sender not in self.begun or sender in self._truncated):
+        if not known and (sender not in self.begun or sender in self.truncated):
             return _HeldMessage(to, number, 0, self.sim.now, label_of(unpack(data)), data)
         if not known:
             raise self._end(f'{sender} does not send "{text_of(unpack(data))}" to {to}')
@@ -493,9 +542,12 @@ class RecordedCluster(SimProtocolCluster):
         return _ReplayEnded()
 
     def _is_broken(self) -> bool:
-        if self._always is not None and not self.wrong:
-            self.wrong = evaluate_invariant(self._always, self.running_apps())
-        return bool(self.wrong)
+        if self._invariant is not None:
+            try:
+                self.wrong = self._invariant.violation(self)
+            except Exception as error:
+                self.invariant_error = error
+        return bool(self.wrong) or self.invariant_error is not None
 
     # the interface for a search that starts from this state
 
@@ -507,25 +559,46 @@ class RecordedCluster(SimProtocolCluster):
         return {number: self._operations[index].id for number, (_, index) in self._open.items()}
 
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
-        """Return the undelivered messages that arrive later in the recording. The other undelivered ones were lost."""
+        """Return the undelivered messages that arrive later in the recording, or are still in flight at its end."""
         later = {(step.what[0], step.what[1], step.node) for step in self._steps[self.taken :] if step.kind == MESSAGE}
         return [
             (sender, sent.to, sent.label, sent.data)
             for (sender, number), messages in self.sent.items()
             for sent in messages
-            if not sent.arrived and (sender, number, sent.to) in later
+            if not sent.arrived and ((sender, number, sent.to) in later or self._is_in_flight_at_end(sender, sent))
         ]
+
+    def _is_in_flight_at_end(self, sender: str, sent: _HeldMessage) -> bool:
+        """Return whether a message that never arrives in the recording is known not to be lost.
+
+        Only a simulation records every loss. In a run of real processes, such a message counts as lost.
+        """
+        start = self.begun.get(sent.to)
+        if start is None or not start.what[4]["virtual"] or (sender, -sent.number) in self._dropped:
+            return False
+        return self._receives_from_s.get(sent.to, math.inf) <= sent.sent_s
 
     # the client history
 
     def _invoke(self, index: int, asked: RecordedRequest) -> None:
         argument = {"node": asked.node, "args": unpack(asked.args)}
+        if not isinstance(argument["args"], list | str):  # a string describes arguments that could not be sent
+            raise TypeError("the arguments of a request are not a list")
         self._operations[index] = self.history.invoke(asked.process, asked.kind, None, argument)
 
     def answered(self, request: int, ok: bool, data: bytes) -> None:
         """Store a node's reply to a request until the time at which the client received it in the recording."""
         if (pending := self._open.pop(request, None)) is not None:
             self._answers[pending[1]] = ok, data
+
+    def deliver_replies(self) -> None:
+        """Complete the operations whose reply is still on its way to the client.
+
+        In a search, a client learns a reply at once. A search from here would otherwise never see these replies.
+        """
+        for index in self._answers:
+            if index in self._operations and not self._operations[index].finished:
+                self._return(index, self.played.asked[index])
 
     def _return(self, index: int, asked: RecordedRequest) -> None:
         """Complete an operation in the client history with the node's reply, or with its recorded failure."""

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from gostore.check.api import check as check_run
-from gostore.check.deliveries import Delivered
+from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of
 from gostore.explore.model.global_state import Step
+from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.faults.scripted_scenario import STEPS_MAX
@@ -29,8 +29,14 @@ SEED: Final = 1
 Steps = list[tuple[Any, ...]]
 
 
-def schedule_of(token: Token, found: Setup, always: Invariant | None) -> Steps | None:
-    """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot."""
+def schedule_of(token: Token, found: Setup, always: Invariant | None = None) -> Steps | None:
+    """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot.
+
+    ``always`` replaces the invariant of the specification in ``found``.
+    """
+    always = found.spec.always if always is None else always
+    if found.names != Specification(nodes=len(found.names)).names:  # a simulation starts with the nodes n1, n2, ...
+        return None
     if found.peek is not None or any(kind == "timer" or cut for kind, _, _, cut in token.steps):
         return None
     steps = _build_schedule(token, found)
@@ -101,8 +107,4 @@ def _reproduces(schedule: Steps, config: Setup, always: Invariant | None) -> boo
             return always is not None
         except GoStoreError:
             return False
-        if cluster.failures:
-            return True
-        if isinstance(config.check, Delivered):
-            return bool(config.check(cluster.deliveries))
-        return config.check is not None and check_run(cluster, config.check).verdict == "not"
+        return bool(cluster.failures) or PropertyChecks(config.spec).find_violation(cluster) is not None

@@ -3,30 +3,31 @@
 A recorded run has its own clocks and random numbers, so its steps are not steps of the model checker. But the state
 after each step (a "moment") can be the initial state of a search (``start=``). From there,
 :mod:`gostore.explore.diagnosis.recoverability` decides whether the violation is still avoidable.
+
+A search has a fixed set of nodes, so only the moments after the last change of membership can be examined. If the model
+checker cannot start from a moment that matters, the analysis refuses; it never guesses a step.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.check.specification import normalize_checks
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
 from gostore.explore.diagnosis.turning_point import NETWORKS_OF, TurningPoint
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
-from gostore.explore.search.subsumption_search import Invariant
-from gostore.explore.search_config import Setup, setup
-from gostore.protocol.class_loading import Runnable
+from gostore.explore.replay.property_checks import PropertyChecks
+from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
-from gostore.recordings.recorder import BEGUN, MESSAGE, REQUEST, TIMER, timer_of
+from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, TIMER, timer_of
 from gostore.recordings.recording import RecordedStep
 
 if TYPE_CHECKING:
     from gostore.explore.replay.recording_replay import RecordingReplay
+    from gostore.explore.replay.replay_cluster import RecordedCluster
 
 NEAR: Final = 40
 """The number of steps before the violation that are examined one by one.
@@ -36,32 +37,25 @@ Earlier steps are bisected, because examining a step needs a separate replay.
 
 
 class RecordedTurningPointSearch:
-    """Searches the steps of a recorded run for its turning point. The run violates ``check`` or ``always``."""
+    """Searches the steps of a replayed recording for the turning point of its violation."""
 
-    def __init__(
-        self, repeated: RecordingReplay, programs: Mapping[str, Runnable], check: Any, always: Invariant | None,
-        worlds_max: int, limit_s: float,
-    ) -> None:  # fmt: skip
-        self._repeated, self._programs = repeated, programs
-        self._judge, self._always = normalize_checks(check, always)
+    def __init__(self, repeated: RecordingReplay, worlds_max: int, limit_s: float) -> None:
+        self._repeated = repeated
         self._worlds_max, self._end_s = worlds_max, time.monotonic() + limit_s
         self.complete = True
 
-    def first_lost(self, last: int) -> int:
-        """Return the number of steps after which the violation, which occurs in step ``last``, became unavoidable."""
-        all_started = 1 + max(
-            index for index, step in enumerate(self._repeated.steps) if step.kind == BEGUN and step.what[0] == 1
-        )
-        avoidable = last - 1
-        while avoidable > all_started and last - avoidable <= NEAR and self._is_lost(avoidable):
-            avoidable -= 1
-        if last - avoidable <= NEAR:
-            return avoidable + 1
-        low, high = all_started, avoidable
-        while high - low > 1:
-            middle = (low + high) // 2
-            low, high = (low, middle) if self._is_lost(middle) else (middle, high)
-        return high
+    def first_lost(self, earliest: int, last: int) -> int:
+        """Return the first moment from ``earliest`` on at which the violation in step ``last`` was unavoidable."""
+        lost = last
+        while lost > earliest and last - lost < NEAR:
+            if not self._is_lost(lost - 1):
+                return lost
+            lost -= 1
+        avoidable = earliest - 1
+        while lost - avoidable > 1:
+            middle = (avoidable + lost) // 2
+            avoidable, lost = (avoidable, middle) if self._is_lost(middle) else (middle, lost)
+        return lost
 
     def first_fatal(self, first: int, last: int) -> int:
         """Return the first step from ``first`` on that causes the violation however long it is delayed, or ``last``."""
@@ -83,7 +77,7 @@ class RecordedTurningPointSearch:
         def look() -> bool:
             rules = config.rules(NETWORKS_OF[config.channels], Budget(timers=1))
             world = rules.first()
-            futures = RecoverabilitySearch(rules, self._always, False, self._worlds_max, self._end_s)
+            futures = RecoverabilitySearch(rules, config.spec.always, False, self._worlds_max, self._end_s)
             if given is None:
                 lost = futures.is_lost(world)
                 if lost is None:
@@ -99,21 +93,44 @@ class RecordedTurningPointSearch:
     def _setup(self, moment: int) -> Setup | None:
         """Return the setup of a search that starts after ``moment`` steps, or None if the property is violated there.
 
-        Its clients send the requests that they sent later in the recording.
+        Its clients send the requests that they sent later in the recording. Raises :class:`BadRequest` if the model
+        checker cannot start there.
         """
-        cluster = self._repeated.at(moment).cluster
+        repeated = self._repeated
+        cluster = repeated.at(moment).cluster
+        cluster.deliver_replies()
+        members = {name: program for name, program in cluster.original_programs().items() if name in cluster.nodes}
+        if gone := sorted(_involved_nodes(cluster) - members.keys()):
+            raise _refusal(f"the run depends on {gone[0]}, which is no longer a node of the cluster")
         asks: dict[str, list[Any]] = {}
-        for request in self._repeated.recording.asked:
-            if request.invoked_s > cluster.sim.now and request.process.partition("/")[0] == request.node:
+        for request in repeated.recording.asked:
+            is_later = request.invoked_s > cluster.sim.now
+            if is_later and request.node in members and request.process.partition("/")[0] == request.node:
                 asks.setdefault(request.process, []).append((request.kind, *unpack(request.args)))
-        first = next(iter(self._programs.values()))
         try:
-            return setup(
-                first, len(self._programs), ask=asks, check=self._judge, others=dict(self._programs),
-                channels=cluster.channels, start=cluster,
-            )  # fmt: skip
-        except ConfigError:  # the replies or deliveries so far already violate the property
-            return None
+            return setup_for(repeated.spec.replace(nodes=tuple(cluster.nodes), others=members, ask=asks), cluster)
+        except ConfigError as error:
+            # The search also rejects a history that violates the property. Only the check itself can confirm that.
+            if PropertyChecks(repeated.spec).find_violation(cluster) is not None:
+                return None
+            raise _refusal(f"the model checker cannot start from step {moment} ({error.message})") from error
+
+
+def _involved_nodes(cluster: RecordedCluster) -> set[str]:
+    """Return the nodes that appear in the cluster's history, its deliveries and its messages in flight."""
+    asked = {operation.argument["node"] for operation in cluster.history}
+    delivered = {delivery.node for delivery in cluster.deliveries}
+    return asked | delivered | {node for message in cluster.under_way() for node in message[:2]}
+
+
+def _refusal(why: str) -> BadRequest:
+    return BadRequest(f"the turning point of this run cannot be found: {why}")
+
+
+def _last_membership_change(steps: list[RecordedStep]) -> int:
+    """Return the number of the last step in which a node first appears or learns of a change of its peers."""
+    first = {step.node: number for number, step in reversed([*enumerate(steps, 1)])}
+    return max(*first.values(), *(number for number, step in enumerate(steps, 1) if step.kind == MET), 0)
 
 
 def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | None:
@@ -131,21 +148,33 @@ def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | No
     return None
 
 
-def turning_point_of(
-    repeated: RecordingReplay, programs: Mapping[str, Runnable], check: Any, always: Invariant | None, worlds_max: int,
-    limit_s: float,
-) -> TurningPoint:  # fmt: skip
-    """Find the turning point of a replayed recording. Raises :class:`BadRequest` if the run has no violation."""
-    last = repeated.broken_at
-    if not last or not repeated.violation:
-        raise BadRequest("nothing is wrong in this run, as far as this check can tell: name another check")
-    moments = RecordedTurningPointSearch(repeated, programs, check, always, worlds_max, limit_s)
-    step = moments.first_lost(last)
-    if repeated.steps[step - 1].kind == REQUEST:
-        step = moments.first_fatal(step, last)
+def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float) -> TurningPoint:
+    """Find the turning point of a replayed recording.
+
+    Raises :class:`BadRequest` if the run has no violation, or if the model checker cannot examine the steps before it.
+    """
+    last, violation = repeated.broken_at, repeated.violation.partition("\n")[0]
+    if not last or not violation:
+        advice = repeated.reason or "name another check"
+        raise BadRequest(f"nothing is wrong in this run, as far as this check can tell: {advice}")
+    earliest = _last_membership_change(repeated.steps[:last])
+    moments = RecordedTurningPointSearch(repeated, worlds_max, limit_s)
+    step = lost = moments.first_lost(earliest, last)
+    if lost == earliest:
+        if not all(one.kind == BEGUN and one.what[0] == 1 for one in repeated.steps[:earliest]):
+            raise _refusal(
+                f"the violation was already unavoidable after step {earliest} ({repeated.steps[earliest - 1]}), and "
+                "the model checker cannot start before all nodes have joined or left"
+            )
+        if last == earliest:
+            return TurningPoint(0, "", "", "", 0, "", 0, violation, True, picture=repeated.space_time)
+        step, lost = moments.first_fatal(earliest + 1, last), 0
+    elif repeated.steps[lost - 1].kind == REQUEST:
+        step = moments.first_fatal(lost, last)
     recorded = repeated.steps[step - 1]
     return TurningPoint(
         step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
-        0, "", last - step, repeated.violation.partition("\n")[0], moments.complete,
+        0, "", last - step, violation, moments.complete,
         1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], repeated.space_time,
+        unavoidable_after=lost if lost < step == last else None,
     )  # fmt: skip

@@ -1,0 +1,301 @@
+"""Drives a simulated cluster through a counterexample: the same class, on simulated machines, disks and clocks.
+
+The cluster is a regular simulation, with events, a history and a diagram. The counterexample, rather than the seed,
+decides which message arrives next and which timer fires next. A timer never fires before it is due.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, Final, cast
+
+from gostore.core.errors import GoStoreError
+from gostore.explore.counterexample_token import Token, Walk, budget_of, follow
+from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
+from gostore.explore.model.global_state import Step, ViolationFound
+from gostore.explore.replay.property_checks import PropertyChecks
+from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
+from gostore.explore.search_config import Setup
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
+from gostore.sim import simulate
+from gostore.sim.net import Host
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol_process import deliver
+from gostore.testbed.protocol_cluster import PRINTED_MAX
+
+STEP_S: Final = 0.01
+"""The virtual time between two steps, which lets the effects of the first one finish."""
+
+SETTLE_MAX: Final = 10_000
+VIRTUAL_S_MAX: Final = 1e9
+ASK_TIMEOUT_S: Final = 1e6
+MOMENT_S: Final = 1e-6
+
+
+class ManualNetwork:
+    """A simulated network that holds every message until :meth:`deliver` is called for it."""
+
+    own = True
+
+    def __init__(self) -> None:
+        self.sent: dict[str, list[tuple[Host, Host, bytes]]] = {}
+        self.consumed: set[tuple[str, int]] = set()
+        """The messages that are no longer in flight, as (sender, index among its messages)."""
+
+    def send(self, source: Host, target: Host, data: bytes) -> None:
+        self.sent.setdefault(source.name, []).append((source, target, data))
+
+    def waiting(self) -> list[tuple[Host, Host, bytes]]:
+        return [
+            message
+            for sender, sent in self.sent.items()
+            for place, message in enumerate(sent)
+            if (sender, place) not in self.consumed
+        ]
+
+    def deliver(self, sender: str, place: int) -> None:
+        source, target, data = self.sent[sender][place]
+        self.consumed.add((sender, place))
+        deliver(target, source, data)
+
+
+class _DirectedCore:
+    """Wraps a node's core for a replay: timers fire only on command, and clock and randomness match the search."""
+
+    def __init__(self, core: Core, answers: FixedRandom, director: Director) -> None:
+        self._core = core
+        self._answers = answers
+        self._director = director
+        self.calls = self.written_calls = 0
+        self.writing = False
+
+    def __getattr__(self, name: str) -> Any:
+        attribute = getattr(self._core, name)
+        if name not in ("start", "message", "timer", "request", "written"):
+            return attribute
+
+        def call(*args: Any) -> list[Action]:
+            self._answers.begin()
+            actions = attribute(*args)
+            self.calls += 1
+            self.written_calls += name == "written"
+            if name == "written" or not self.writing:
+                self.writing = any(isinstance(action, Write) for action in actions)
+            for action in actions:
+                if isinstance(action, SetTimer):
+                    director = self._director
+                    director.due[self._core.name, action.name] = director.cluster.sim.now + action.seconds
+            return [action for action in actions if not isinstance(action, SetTimer | CancelTimer)]
+
+        return call
+
+
+class _DirectedProgram:
+    """Wraps a protocol so that each of its nodes runs under the control of a :class:`Director`."""
+
+    def __init__(self, program: Runnable, director: Director) -> None:
+        self.name, self.source, self.names = program.name, program.source, director.names
+        self._program = program
+        self._director = director
+
+    def core(self, name: str, peers: tuple[str, ...], *, saved: bytes | None, **options: Any) -> Core:
+        director = self._director
+        if saved != director.disks.get(name):
+            director.strayed = True
+        index = list(director.names).index(name)
+        answers = FixedRandom(director.token.answers, index, first_unique_id(index, options["life"]))
+        options |= {"rng": answers, "clock": lambda: director.clocks.get(name, 0.0)}
+        core = _DirectedCore(self._program.core(name, peers, saved=saved, **options), answers, director)
+        director.cores[name] = core
+        return cast(Core, core)
+
+
+class Director:
+    """Drives a simulated cluster through the steps of a replay token, and checks the property after each step.
+
+    ``found`` is the configuration of the search, and ``always`` replaces the invariant of its specification. ``until``
+    limits the number of steps.
+    """
+
+    def __init__(
+        self, token: Token, found: Setup, always: Invariant | None, seed: int, until: int | None = None
+    ) -> None:
+        self.token = token
+        self.violation = ""
+        self.about: tuple[Any, ...] = ()
+        """The operations, deliveries and events that together show the violation."""
+        self.strayed = False
+        """Whether a node restarted with other disk contents than in the search, so that another seed is needed."""
+        self.disks: dict[str, bytes | None] = {}
+        self.clocks: dict[str, float] = {}
+        self.cores: dict[str, _DirectedCore] = {}
+        self.due: dict[tuple[str, Any], float] = {}
+        """Maps (node, timer name) to the virtual time at which the timer is due."""
+        self.found = found
+        self.always = found.spec.always if always is None else always
+        self.checks = PropertyChecks(found.spec.replace(always=self.always, peek=found.peek if self.always else None))
+        self.seed = seed
+        self._steps = token.steps[:until]
+        self.names = found.names
+        budget = budget_of(token.steps)
+        self.began: list[float] = []
+        """The virtual time at which each step began."""
+        # Do a dry run first: only running the steps reveals which variables belong to a node's state.
+        found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
+        self._walk = Walk(found.rules(token.network, budget, token.answers))
+        self._carrier = ManualNetwork()
+        self._asked: list[asyncio.Task[Any]] = []
+        directed = {
+            name: _DirectedProgram(program, self) for name, program in zip(found.names, found.programs, strict=True)
+        }
+        self.cluster: SimProtocolCluster = simulate(
+            len(directed),
+            protocol=cast(Any, directed[self.names[0]]),
+            others=cast(Any, directed),
+            seed=seed,
+            virtual_s_max=VIRTUAL_S_MAX,
+        )
+        self.cluster.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
+        self.cluster.mail.carrier = self._carrier
+        # As in the search, a reply reaches its client immediately, even if the node crashes right afterwards.
+        links = self.cluster.sim.net.links
+        links.default = replace(links.default, latency_s=0.0)
+
+    def perform(self) -> None:
+        """Start the cluster and execute all steps. Raises :class:`BadRequest` if the class deviates from the search."""
+        self.cluster.start_sync()
+        self.cluster.run(self._perform())
+
+    async def _perform(self) -> None:
+        await self._settle()
+        await self._judge(last=not self.token.steps)
+        walk = self._walk
+        for number, step in enumerate(walk.along(map(walk.step_of, () if self.violation else self._steps)), 1):
+            if not self._is_possible(step, self.token.steps[number - 1][2]):
+                break
+            rules, world = walk.rules, walk.world
+            outcome = rules.outcome(world, step)
+            name = self.names[step.node]
+            self.clocks[name] = rules.nodes.states[outcome.state].clock_s
+            down = outcome.cuts[step.cut - 1].state if step.cut else world.nodes[step.node]
+            self.disks[name] = rules.nodes.states[down].disk
+            self.began.append(self.cluster.sim.now)
+            await self._take(name, step, self.token.steps[number - 1][2])
+            await self._settle()
+            last = number == len(self.token.steps) or self._violates_peek(step)
+            await self._judge(last=last)
+            if self.violation or last:
+                break
+        is_stuck = self.token.kind == "waits" and len(self.began) == len(self.token.steps) and not self.strayed
+        if is_stuck and not self.violation and not all(task.done() for task in self._asked):
+            self.violation = self.token.what
+            self.about = tuple(operation for operation in self.cluster.history if not operation.finished)
+        for task in self._asked:
+            task.cancel()
+        await asyncio.gather(*self._asked, return_exceptions=True)
+
+    def _is_possible(self, step: Step, sent: Any) -> bool:
+        """Return whether the message or timer of ``step`` exists. It may not if the cluster has strayed."""
+        if step.kind in ("message", "double"):
+            return bool(sent[1] < len(self._carrier.sent.get(self.names[sent[0]], ())))
+        return step.kind != "timer" or (self.names[step.node], step.what) in self.due
+
+    def _violates_peek(self, step: Step) -> bool:
+        """Return whether the model's replies to ``peek`` violate the invariant after ``step``.
+
+        Asking the simulated nodes would change the run, so the replay asks them only after its last step.
+        """
+        rules = self._walk.rules
+        if self.always is not None and self.found.peek is not None:
+            with suppress(ViolationFound):
+                return bool(evaluate_invariant(self.always, rules.apps(rules.after(self._walk.world, step).nodes)))
+        return False
+
+    async def _take(self, name: str, step: Step, sent: Any) -> None:
+        """Execute one step in the cluster. For a delivery, ``sent`` is (sender, index among the sender's messages)."""
+        cluster = self.cluster
+        core = self.cores[name]
+        calls, written = core.calls, core.written_calls
+        match step.kind:
+            case "message" | "double":
+                sender, index = sent
+                self._carrier.deliver(self.names[sender], index)
+            case "timer":
+                await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
+                cluster.fire(name, step.what)
+            case "request":
+                client = self.token.asks[step.what]
+                index = sum(task.get_name() == client[0].client for task in self._asked)
+                ask = client[index]
+                coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
+                self._asked.append(asyncio.create_task(coroutine, name=ask.client))
+            case _:
+                if cluster.life_of(name).alive:
+                    await cluster.faults.power_cut(name)
+                    await asyncio.sleep(MOMENT_S)  # so that the diagram shows the crash before the restart
+                if step.kind == "restart":
+                    await cluster.faults.restart(name)
+        if step.cut:
+            for _ in range(SETTLE_MAX):
+                if core.calls > calls and core.written_calls - written >= step.cut - 1:
+                    break
+                await asyncio.sleep(MOMENT_S)
+            await asyncio.sleep(MOMENT_S)  # let replies reach their clients
+            await cluster.faults.power_cut(name)
+            await asyncio.sleep(MOMENT_S)
+            await cluster.faults.restart(name)
+
+    async def _ask(self, name: str) -> Any:
+        try:
+            return await self.cluster.ask(name, str(self.found.peek), timeout_s=STEP_S)
+        except GoStoreError:
+            return None
+
+    async def _settle(self) -> None:
+        """Wait until all saves are on disk and all replies have arrived."""
+        await asyncio.sleep(STEP_S)
+        for _ in range(SETTLE_MAX):
+            if not any(core.writing for core in self.cores.values()):
+                return
+            await asyncio.sleep(STEP_S)
+
+    async def _judge(self, last: bool) -> None:
+        """Check the cluster for a violation, as in any simulation. ``last`` is true after the final step."""
+        cluster, kind = self.cluster, self.token.kind
+        if cluster.failures:
+            self.violation, self.about = str(cluster.failures[-1]), (cluster.failures[-1].event,)
+            return
+        # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
+        if self.found.check != "agreement" or (last and kind != "always"):
+            answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
+            if answer is not None:
+                self.violation, self.about = answer.sentence, answer.about
+        if self.violation or self.always is None:
+            return
+        if self.found.peek is None:
+            self._judge_nodes(self.always, cluster.apps(), {})
+        elif last:
+            answers, facts = {}, {}
+            for name in self.names:
+                if cluster.life_of(name).alive:
+                    answers[name], facts[name] = await self._ask(name), cluster.history.latest
+            self._judge_nodes(self.always, answers, facts)
+
+    def _judge_nodes(self, always: Invariant, nodes: Mapping[str, Any], facts: Mapping[str, Any]) -> None:
+        """Check the invariant on ``nodes``, and record the evidence for a violation.
+
+        ``facts`` gives the evidence for each node; the default is the node's last event.
+        """
+        self.violation = self.checks.invariant(nodes)
+        if not self.violation:
+            return
+        guilty = minimal_failing_subset(
+            list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})
+        )
+        latest = {event.node: event for event in self.cluster.events}
+        self.about = tuple(facts.get(name) or latest[name] for name in guilty)

@@ -1,0 +1,85 @@
+"""Evaluates the properties of a specification on a replayed cluster, and records which of them were evaluated."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from gostore.check.api import Answer
+from gostore.check.api import check as check_run
+from gostore.check.deliveries import Delivered
+from gostore.check.history import Outcome
+from gostore.check.specification import Specification
+from gostore.core.verdict import VIOLATED, CheckCoverage
+from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.search.subsumption_search import evaluate_invariant
+from gostore.sim.protocol_cluster import SimProtocolCluster
+
+NOTHING_CHECKED: Final = "nothing was checked, because no property was given: pass check= or always="
+
+
+class PropertyChecks:
+    """Evaluates the properties of ``spec`` during one replay, and reports what these evaluations have covered."""
+
+    def __init__(self, spec: Specification) -> None:
+        self.spec = spec
+        self._latest: Answer | None = None
+        self._invariant_states = 0
+
+    def find_violation(self, cluster: SimProtocolCluster, *, ended: bool = False) -> Answer | None:
+        """Apply the specification's ``check`` to ``cluster``. Return its result if that is a violation, or None.
+
+        ``ended`` states that no further delivery will happen, even if messages are still in flight.
+        """
+        spec = self.spec
+        if spec.check is None:
+            return None
+        source = list(cluster.deliveries) if ended and spec.check == "agreement" else cluster
+        answer = self._latest = check_run(source, spec.check, kinds=spec.kinds, initial=spec.initial)
+        if answer.outcome != VIOLATED:
+            return None
+        if isinstance(spec.check, Delivered):
+            return replace(answer, about=tuple(minimal_failing_subset(cluster.deliveries, spec.check)))
+        return answer
+
+    def invariant(self, nodes: Mapping[str, Any]) -> str:
+        """Evaluate the invariant on the nodes' objects, or on their replies to ``peek``; return the violation or "".
+
+        Exceptions of the invariant propagate, except for a failed assertion, which is a violation.
+        """
+        assert self.spec.always is not None, "the caller has tested that there is an invariant"
+        violation = evaluate_invariant(self.spec.always, nodes)
+        # A node that does not reply to ``peek`` appears as None, so such a state shows nothing about the protocol.
+        self._invariant_states += bool(violation) or any(node is not None for node in nodes.values())
+        return violation
+
+    def gaps(self) -> list[str]:
+        """Return one clause for each property that was not evaluated conclusively."""
+        spec, gaps = self.spec, []
+        if spec.check is None and spec.always is None:
+            return [NOTHING_CHECKED]
+        if spec.check is not None and self._latest is None:
+            gaps.append(f"the check {spec.check_name} was never evaluated")
+        elif self._latest is not None and self._latest.reason:
+            gaps.append(self._latest.reason)
+        if spec.always is not None and not self._invariant_states:
+            silent = "" if spec.peek is None else f" on a reply to {spec.peek!r}"
+            gaps.append(f"the invariant {spec.invariant_name} was never evaluated{silent}")
+        return gaps
+
+    def coverage(self, cluster: SimProtocolCluster, steps: int, steps_total: int) -> CheckCoverage:
+        """Return the coverage of a replay in ``cluster`` that has executed ``steps`` of ``steps_total`` steps."""
+        spec = self.spec
+        properties: list[str] = []
+        seen = {
+            "steps": steps,
+            "operations": sum(operation.outcome is Outcome.OK for operation in cluster.history),
+            "deliveries": len(cluster.deliveries),
+        }
+        if self._latest is not None:
+            properties += self._latest.checked.properties
+        if self._invariant_states:
+            properties.append(spec.invariant_name)
+            seen["states"] = self._invariant_states
+        return CheckCoverage(tuple(properties), {"nodes": len(spec.names), "steps": steps_total}, seen)

@@ -1,0 +1,70 @@
+"""Evaluates an invariant after each step of a replayed recording."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.explore.model.global_state import PEEK, Budget
+from gostore.explore.model.transitions import Event, NodeTransitions
+from gostore.explore.replay.property_checks import PropertyChecks
+from gostore.explore.search_config import Setup
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.driver import Driver
+from gostore.protocol.values import unpack
+
+if TYPE_CHECKING:
+    from gostore.explore.replay.replay_cluster import RecordedCluster
+
+COPIES_MAX: Final = 1_000
+"""The number of copied node states after which they are discarded, which bounds the memory of a long replay."""
+
+
+class RecordedInvariant:
+    """The invariant of a specification, applied to the states of a :class:`RecordedCluster`.
+
+    As with ``cluster.always``, evaluation begins once all of the cluster's first nodes have started. With ``peek``, a
+    copy of each node answers that request, so that the replayed run stays the same.
+    """
+
+    def __init__(self, checks: PropertyChecks, programs: Mapping[str, Runnable]) -> None:
+        self._checks = checks
+        self._config = Setup(tuple(programs), tuple(programs.values()), "lossy", (), None, checks.spec.peek)
+        self.absent: set[str] = set()
+        """The nodes that the invariant looked up after they had stopped, so that it could not judge those states."""
+        self._copies: NodeTransitions | None = None
+        self._replies: dict[str, tuple[int, Any]] = {}
+        """Maps a node to its reply to ``peek``, and the number of the step after which it gave that reply."""
+
+    def violation(self, cluster: RecordedCluster) -> str:
+        """Return the violation in the present state of ``cluster``, or "". Exceptions of the invariant propagate."""
+        if not cluster.has_started:
+            return ""
+        nodes = cluster.running_apps()
+        if self._config.peek is not None:
+            drivers = cluster.drivers()
+            nodes = {name: self._reply(name, drivers[name], cluster.latest_step[name]) for name in nodes}
+        try:
+            return self._checks.invariant(nodes)
+        except KeyError as error:
+            needed = next((name for name in cluster.played.nodes if name not in nodes and error.args == (name,)), None)
+            if needed is None:
+                raise
+            # An invariant that names a node which is added later applies from the start of that node on.
+            if needed in cluster.begun:
+                self.absent.add(needed)
+            return ""
+
+    def _reply(self, name: str, driver: Driver, step: int) -> Any:
+        if name not in self._replies or self._replies[name][0] != step:
+            self._replies[name] = step, self._config.settled(lambda: self._ask_copy(name, driver))
+        return self._replies[name][1]
+
+    def _ask_copy(self, name: str, driver: Driver) -> Any:
+        """Return the immediate reply of a copy of the node to ``peek``, or None, as in a search."""
+        # An attempt that discovers untracked state raises, and its copies are then not kept.
+        copies, self._copies = self._copies or self._config.rules("growing", Budget()).nodes, None
+        state = copies.adopt(self._config.names.index(name), driver)
+        replies = copies.after(state, Event("request", PEEK)).told.replies
+        self._copies = copies if len(copies.states) < COPIES_MAX else None
+        return next((unpack(data) for request, ok, data in replies if request == PEEK and ok), None)

@@ -1,0 +1,76 @@
+"""The interface that all results of :func:`gostore.replay` share."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import TYPE_CHECKING, Any
+
+from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
+
+if TYPE_CHECKING:
+    from gostore.explore.diagnosis.turning_point import TurningPoint
+
+
+class ReplayResult(Verdict, ABC):
+    """The result of replaying a simulation of the store, a counterexample or a recording.
+
+    ``outcome`` is "violated" if the replayed run violates a property, which ``violation`` then describes. It is "holds"
+    only if the whole run was replayed faithfully and its properties were evaluated. Otherwise it is "inconclusive", and
+    ``reason`` says why. Only "holds" is true.
+    """
+
+    @property
+    @abstractmethod
+    def violation(self) -> str:
+        """The description of the violation in the replayed run, or "" if none was found."""
+
+    @property
+    @abstractmethod
+    def same(self) -> bool:
+        """Whether the replay reproduced the original run."""
+
+    @property
+    @abstractmethod
+    def checked(self) -> CheckCoverage:
+        """The properties that the replay evaluated, its bounds, and how much it examined."""
+
+    @abstractmethod
+    def _gaps(self) -> list[str]:
+        """Return one clause for each reason why the replay cannot confirm that the properties hold."""
+
+    @property
+    def reason(self) -> str:
+        """The reason why the outcome is inconclusive, or "" for any other outcome."""
+        return "" if self.violation else "; ".join(self._gaps())
+
+    @property
+    def outcome(self) -> CheckOutcome:
+        """One of "holds", "violated" and "inconclusive"."""
+        return outcome_of(self.violation, self.reason)
+
+    @abstractmethod
+    def at(self, step: int, /) -> Any:
+        """Replay the run again, and pause after ``step`` steps. The result's ``cluster`` is the paused cluster."""
+
+    @abstractmethod
+    def space_time(self, **options: Any) -> Any:
+        """Draw the run as a space-time diagram. ``options`` are passed to :func:`gostore.viz.space_time`."""
+
+    def diagram(self, **options: Any) -> Any:
+        """Draw the same diagram as :meth:`space_time`."""
+        return self.space_time(**options)
+
+    @abstractmethod
+    def turning_point(self, *, worlds_max: int = ..., limit_s: float = ...) -> TurningPoint:
+        """Return the step after which no message order could prevent the violation.
+
+        Raises :class:`BadRequest` if there is no violation, or if the analysis does not apply to this run.
+        """
+
+    def _summary(self, steps: int) -> str:
+        """Return a sentence with the outcome of a replay that ended, or found its violation, after ``steps`` steps."""
+        if self.violation:
+            return f"{self.violation}, after {steps} steps"
+        if self.reason:
+            return f"inconclusive after {steps} steps: {self.reason}"
+        return f"nothing is wrong, after {steps} steps; checked: {', '.join(self.checked.properties)}"
