@@ -43,12 +43,31 @@ class _AliasLoader:
         present = sys.modules[module.__name__] = import_module(self._present)
         # The modules that were loaded before the finder was installed lack the fallback.
         vars(present).setdefault("__getattr__", partial(resolve, self._present))
+        parent, _, child = module.__name__.rpartition(".")
+        if vars(sys.modules[parent]).get(child, present) is not present:
+            _keep_attribute(sys.modules[parent], child)
 
     def get_code(self, name: str) -> CodeType:
         """Return the present module's code, for ``python -m OLD.PATH``."""
         spec: Any = find_spec(self._present)
         code: CodeType = spec.loader.get_code(self._present)
         return code
+
+
+def _keep_attribute(package: ModuleType, name: str) -> None:
+    """Make a package ignore the next assignment to its attribute ``name``.
+
+    Python binds an imported submodule in its package. For an old path, that would replace a function of the same name
+    that the package exports, such as ``service`` in :mod:`gostore.comm`.
+    """
+    original = type(package)
+
+    def assign(self: ModuleType, key: str, value: Any) -> None:
+        if key == name:
+            key, value = "__class__", original
+        original.__setattr__(self, key, value)
+
+    package.__class__ = type(original.__name__, (original,), {"__setattr__": assign})
 
 
 def alias_spec(name: str) -> ModuleSpec | None:

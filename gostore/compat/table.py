@@ -108,7 +108,6 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.experiments.explain": "gostore.experiments.failure_report",
     "gostore.experiments.judge": "gostore.experiments.run_checks",
     "gostore.experiments.revision": "gostore.experiments.code_version",
-    "gostore.experiments.row_file": "gostore.experiments.resumable",
     "gostore.experiments.rows": "gostore.experiments.resumable",
     "gostore.experiments.sweeps.compute": "gostore.experiments.sweeps.worker",
     "gostore.experiments.sweeps.drawing": "gostore.experiments.sweeps.series_drawing",
@@ -218,6 +217,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.recovery.copies": "gostore.recovery.copy_detection",
     "gostore.recovery.departure": "gostore.recovery.removed_marker",
     "gostore.recovery.former": "gostore.recovery.migrate_primary_backup",
+    "gostore.recovery.offline": "gostore.recovery.quorum_loss",
     "gostore.recovery.owner": "gostore.recovery.data_dir_owner",
     "gostore.services.admin.control": "gostore.services.admin.testbed_operations",
     "gostore.services.admin.feed": "gostore.services.admin.event_feed",
@@ -380,9 +380,9 @@ MOVED_MODULES: Final[dict[str, str]] = {
 """The present path of each moved module, by its old path."""
 
 MERGED_MODULES: Final[dict[str, str]] = {
+    "gostore.experiments.row_file": "gostore.experiments.resumable",
     "gostore.fence": "gostore.recovery.fence",
     "gostore.recover": "gostore.recovery.quorum_loss",
-    "gostore.recovery.offline": "gostore.recovery.quorum_loss",
 }
 """The module that has taken over the content of each removed module."""
 
@@ -500,6 +500,11 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.experiments.judge:wrongly_declared": "gostore.experiments.run_checks:find_false_offline_declarations",
     "gostore.experiments.revision:code": "gostore.experiments.code_version:code_hash",
     "gostore.experiments.revision:meaning": "gostore.experiments.code_version:bytecode_parts",
+    "gostore.experiments.row_file:Row": "gostore.experiments.resumable:Row",
+    "gostore.experiments.row_file:append_row": "gostore.experiments.resumable:append_row",
+    "gostore.experiments.row_file:read_rows": "gostore.experiments.resumable:read_rows",
+    "gostore.experiments.row_file:rows_in": "gostore.experiments.resumable:rows_in",
+    "gostore.experiments.row_file:write_rows": "gostore.experiments.resumable:write_rows",
     "gostore.experiments.sweeps.columns:is_share": "gostore.experiments.sweeps.columns:is_proportion",
     "gostore.experiments.sweeps.compare:PublishedFigures": "gostore.experiments.sweeps.compare:PublishedValues",
     "gostore.experiments.sweeps.compute:Printed": "gostore.experiments.sweeps.worker:OutputTail",
@@ -687,13 +692,9 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.recovery.copies:place_of": "gostore.recovery.copy_detection:read_anchor_identity",
     "gostore.recovery.departure:how_to_return": "gostore.recovery.removed_marker:format_rejoin_advice",
     "gostore.recovery.former:FormerLog": "gostore.recovery.migrate_primary_backup:LegacyShardLog",
-    "gostore.recovery.offline:Plan": "gostore.recovery.quorum_loss:Plan",
     "gostore.recovery.offline:Repair": "gostore.recovery.quorum_loss:GroupRepair",
     "gostore.recovery.offline:Standing": "gostore.recovery.quorum_loss:SurvivorState",
-    "gostore.recovery.offline:TERMS_JUMP": "gostore.recovery.quorum_loss:TERMS_JUMP",
-    "gostore.recovery.offline:examine": "gostore.recovery.quorum_loss:examine",
     "gostore.recovery.offline:opened": "gostore.recovery.quorum_loss:open_stopped_logs",
-    "gostore.recovery.offline:perform": "gostore.recovery.quorum_loss:perform",
     "gostore.recovery.offline:stopped_nodes": "gostore.recovery.quorum_loss:open_stopped_nodes",
     "gostore.services.admin.service:Figures": "gostore.services.admin.service:StatisticsSource",
     "gostore.services.admin.service:Part": "gostore.services.admin.service:StatusSource",

@@ -7,10 +7,12 @@ import runpy
 import subprocess
 import sys
 from pathlib import Path
+from types import FunctionType
 
 import pytest
 
 import gostore as gs
+from gostore.compat import released_name
 from gostore.compat.table import DEFINITIONS, MERGED_MODULES, MOVED_MODULES
 from gostore.core import hlc
 from gostore.core.hlc import NodeHybridClock
@@ -55,14 +57,25 @@ def test_every_released_module_has_every_released_name():
         "from gostore.comm.calls import Shelf, ReplyCache; assert Shelf is ReplyCache",
         "from gostore.comm.calls import *; assert Shelf is ReplyCache",
         "from gostore.viz.spacetime import *; assert callable(space_time)",
-        "from gostore.explore.search import Search, base; assert Search is base.Search",
+        "from gostore.explore.search import Search, subsumption_search as new; assert Search is new.Search",
         "import gostore.services.cls.swim as old, gostore.services.membership.swim as new; assert old is new",
         "import gostore as gs; assert gs.connected.connect is gs.connect; assert gs.lab.remote.RemoteProgram",
+        "import gostore.comm.service, gostore.comm as c; assert callable(c.service) and type(c).__name__ == 'module'",
         "from gostore import fence; from gostore.recover import examine, opened; assert fence.Fence",
     ],
 )
 def test_each_form_of_import_works_in_a_new_process(program):
     run_python("-W", "error", "-c", program)
+
+
+def test_every_moved_definition_is_hashed_under_its_released_name():
+    exported = {f"{path}:{name}" for path, names in GENERATOR["released_names"]().items() for name in names}
+    for path, names in GENERATOR["released_names"]().items():
+        for name in (name for name in names if name[0] != "+"):
+            value = getattr(importlib.import_module(path), name)
+            if isinstance(value, type | FunctionType) and value.__module__.startswith("gostore."):
+                module, released = released_name(value.__module__, value.__qualname__)
+                assert "<" in released or f"{module}:{released}" in exported, f"{path}:{name}"
 
 
 def test_an_old_path_can_be_run_as_a_program():

@@ -99,7 +99,7 @@ def generate(moves):
         is_merged = module in table["MERGED_MODULES"] or (home in taken and known.get(module, module) != home)
         if home != module:
             sections["MERGED_MODULES" if is_merged else "MOVED_MODULES"][module] = home
-            taken.add(home)
+            taken |= set() if is_merged else {home}
     missing = [module for module, home in homes.items() if home not in present]
     names = table["DEFINITIONS"] | table["EXPORTS"]
     entries = [(module, name) for module in released for name in released[module]]

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgpack
 
+from gostore.compat import released_name
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.replay_token import TokenKind
@@ -376,7 +377,8 @@ def _label(value: Any) -> Any:
         return [_label(item) for item in value]
     if isinstance(value, dict):
         return {str(key): _label(item) for key, item in value.items()}
-    return f"<{getattr(value, '__qualname__', None) or repr(value)}>"
+    _, name = released_name(getattr(value, "__module__", ""), getattr(value, "__qualname__", None) or repr(value))
+    return f"<{name}>"
 
 
 def _is_name(label: Any) -> bool:
