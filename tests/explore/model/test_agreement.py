@@ -1,0 +1,149 @@
+"""Agreement in a search: a lasting conflict is found in any state, and a passing one is no violation."""
+
+from __future__ import annotations
+
+import pytest
+
+import gostore as gs
+
+PROPOSALS = {"n2": [("propose", "a")], "n3": [("propose", "b")]}
+TWO_SENDERS = {"n1": [("say", "a")], "n2": [("say", "b")]}
+
+
+class Arbiter:
+    """Consensus in which n1 chooses the first proposal. It forgets its choice in a power cut."""
+
+    chosen = None
+
+    def on_request(self, request):
+        self.me.send("n1", request.args[0])
+        request.reply()
+
+    def on_message(self, sender, value):
+        if self.me.name == "n1":
+            self.me.send(sender, self.choose(value))
+        elif self.chosen is None:
+            self.chosen = value
+            self.me.deliver(value)
+
+    def choose(self, value):
+        self.chosen = self.chosen or value
+        return self.chosen
+
+
+class DurableArbiter(Arbiter):
+    def choose(self, value):
+        chosen = self.me.load() or value
+        self.me.save(chosen)
+        return chosen
+
+
+class Ticking:
+    """Adds a periodic timer that counts, so that no execution ends and no state repeats."""
+
+    ticks = 0
+
+    def on_start(self):
+        self.me.timer("tick", 1.0)
+
+    def on_timer(self, name):
+        self.ticks += 1
+        self.me.timer("tick", 1.0)
+
+
+class FickleArbiter(Ticking, Arbiter):
+    def choose(self, value):
+        return value
+
+
+class Broadcast:
+    """Each node delivers its own value at once, and the others when they arrive."""
+
+    def on_start(self):
+        self.seen = set()
+
+    def on_request(self, request):
+        self.on_message(self.me.name, request.args[0])
+        self.spread(request.args[0])
+        request.reply()
+
+    def spread(self, value):
+        for peer in self.me.peers:
+            self.me.send(peer, value)
+
+    def on_message(self, sender, value):
+        if value not in self.seen:
+            self.seen.add(value)
+            self.me.deliver(value)
+
+
+class LateBroadcast(Broadcast):
+    def spread(self, value):
+        self.me.timer(value, 1.0)
+
+    def on_timer(self, name):
+        Broadcast.spread(self, name)
+
+
+class GreetingBroadcast(Broadcast):
+    def on_start(self):
+        self.seen = set()
+        self.on_message(self.me.name, self.me.name)
+        self.spread(self.me.name)
+
+
+class OneWayBroadcast(Broadcast):
+    def spread(self, value):
+        if self.me.name == "n1":
+            Broadcast.spread(self, value)
+
+
+@pytest.mark.parametrize("channels", ["lossy", "fifo"])
+@pytest.mark.parametrize(("protocol", "crashes"), [(FickleArbiter, 0), (Arbiter, 1)])
+def test_different_decisions_are_found_despite_timers_and_crashes(protocol, crashes, channels):
+    result = gs.explore(protocol, 3, ask=PROPOSALS, check="agreement", crashes=crashes, channels=channels)
+    assert result.outcome == "violated"
+    assert '"a"' in result.found
+    assert '"b"' in result.found
+    assert result.replay().violation == result.found
+    assert result.turning_point().step <= len(result.steps)
+
+
+@pytest.mark.parametrize("check", ["agreement", "consensus"])
+def test_right_consensus_holds_with_crashes(check):
+    result = gs.explore(DurableArbiter, 3, ask=PROPOSALS, check=check, crashes=1)
+    assert result
+    assert ("n1 never delivers anything" in result.sentence) == (check == "agreement")
+
+
+@pytest.mark.parametrize("channels", ["lossy", "fifo"])
+@pytest.mark.parametrize(
+    ("protocol", "ask"), [(Broadcast, TWO_SENDERS), (LateBroadcast, TWO_SENDERS), (GreetingBroadcast, None)]
+)
+def test_a_broadcast_may_pass_through_a_conflict(protocol, ask, channels):
+    assert gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
+
+
+def test_a_conflict_at_the_start_of_a_search_is_judged_like_any_other():
+    for protocol, outcome in ((Broadcast, "holds"), (OneWayBroadcast, "violated")):
+        with gs.simulate(2, protocol=protocol) as cluster:
+            cluster.run(cluster.faults.delay(10.0))
+            cluster.ask_sync("n1", "say", "a")
+            cluster.ask_sync("n2", "say", "b")
+            assert gs.explore(protocol, 2, check="agreement", start=cluster).outcome == outcome
+
+
+def test_a_node_that_stays_behind_violates_agreement():
+    assert "n1 did not" in gs.explore(OneWayBroadcast, 2, ask=TWO_SENDERS, check="agreement").replay().violation
+
+
+def test_a_broadcast_is_not_judged_after_a_power_cut():
+    result = gs.explore(Broadcast, 2, ask=TWO_SENDERS, check="agreement", crashes=1)
+    assert result.outcome == "inconclusive"
+    assert "after a power cut" in result.reason
+
+
+def test_a_broadcast_is_not_judged_if_no_execution_ends():
+    result = gs.explore(LateBroadcast, 2, ask=TWO_SENDERS, check="agreement", timers=1)
+    assert result.outcome == "inconclusive"
+    assert "comes to an end" in result.reason
