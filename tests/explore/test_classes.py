@@ -162,7 +162,7 @@ def test_random_names_are_new_and_small_numbers_repeat(name, right):
     found = gs.explore(
         replace(source, source=text), 2, ask={"n1": [("say", "a"), ("say", "b")], "n2": [("say", "c")]}, crashes=1
     )
-    assert bool(found) == right
+    assert (found.complete, found.found is None) == (right, right)
     if not right:
         assert "two texts have one name" in found.replay().violation
 
@@ -175,7 +175,7 @@ def test_random_numbers_differ_within_a_callback():
                 pass
             return True
 
-    assert gs.explore(Waits, 1, ask={"n1": ["go"]})
+    assert gs.explore(Waits, 1, ask={"n1": ["go"]}).complete
 
 
 class Holds:
@@ -315,7 +315,7 @@ def test_deliveries_can_be_wrong_from_the_start():
 
 
 def test_ordered_channels_exclude_what_overtaking_needs():
-    assert gs.explore(Breaks, 2, ask={"n1": ["a", "b"]}, channels="fifo")
+    assert gs.explore(Breaks, 2, ask={"n1": ["a", "b"]}, channels="fifo").complete
 
 
 def test_a_lost_turn_is_a_request_without_an_answer():
@@ -423,7 +423,7 @@ def test_a_node_that_is_down_at_the_start_keeps_its_disk(options):
         def look(nodes):
             counts.add(nodes["n1"].count if "n1" in nodes else None)
 
-        assert gs.explore(Counts, 2, always=look, start=cluster, **options)
+        assert gs.explore(Counts, 2, always=look, start=cluster, **options).complete
     assert min(counts - {None}) == 3
     assert None in counts
 
@@ -467,7 +467,7 @@ def test_messages_without_an_effect_are_mentioned():
         def on_message(self, sender, message):
             pass
 
-    found = gs.explore(Deaf, 2, ask={"n1": ["go"]})
+    found = gs.explore(Deaf, 2, ask={"n1": ["go"]}, always=lambda nodes: None)
     assert found
     assert "no message changes anything" in found.sentence
 
@@ -500,7 +500,7 @@ def test_the_command(tmp_path):
     result = CliRunner().invoke(main, ["explore", f"{file}:Turn", *asks, "--json"])
     found = json.loads(result.stdout)
     assert result.exit_code == 1
-    assert list(found) == ["found", "steps", "worlds", "complete", "token", "wall_s"]
+    assert list(found) == ["found", "steps", "worlds", "complete", "token", "wall_s", "outcome", "reason", "checked"]
     assert found["found"] == "n1 and n2 are both inside"
     assert found["token"].startswith("gx1.")
     assert "has no class" in CliRunner().invoke(main, ["explore", f"{file}:Tern"]).output

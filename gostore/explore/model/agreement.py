@@ -13,8 +13,10 @@ lasts, it is a violation, and so is every other one. If it disappears, the searc
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from typing import Final
 
+from gostore.core.errors import ConfigError
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import AgreementMonitor
@@ -49,37 +51,42 @@ class AgreementRules(Rules):
         return AgreementRules(self.nodes, self.clients, network, budget, self._peek, self._start)
 
     def first(self) -> GlobalState:
-        world = self._tolerant(self.network, self.budget).first()
-        self._reject_conflict(world)
+        """Return the initial state. Raises :class:`ConfigError` if it is that of a run with a lasting conflict."""
+        world = self._confirmed(Rules.first)
+        if self._start is not None and (conflict := self._lasting_conflict(world)):
+            raise ConfigError(f"start: the deliveries of this simulation are wrong already: {conflict}")
         return world
 
     def after(self, world: GlobalState, step: Step) -> GlobalState:
-        try:
-            return super().after(world, step)
-        except ViolationFound as error:
-            if error.kind == "check" and self._monitor.observed.conflicts_last is None:
-                self._reject_conflict(self._tolerant(self.network, self.budget).after(world, step))
-            raise
+        return self._confirmed(lambda rules: Rules.after(rules, world, step))
 
     @property
     def _monitor(self) -> AgreementMonitor:
         assert isinstance(self.clients.judge, AgreementMonitor)
         return self.clients.judge
 
+    def _confirmed(self, reach: Callable[[Rules], GlobalState]) -> GlobalState:
+        """Return the state that ``reach`` computes. If it meets the first conflict, test whether that lasts."""
+        try:
+            return reach(self)
+        except ViolationFound as error:
+            if error.kind == "check" and self._monitor.observed.conflicts_last is None:
+                self._lasting_conflict(reach(self._tolerant(self.network, self.budget)))
+            raise
+
     def _tolerant(self, network: str, budget: Budget) -> Rules:
         clients = _TolerantClients(self.clients, self._monitor)
         return Rules(self.nodes, clients, network, budget, self._peek, self._start)
 
-    def _reject_conflict(self, world: GlobalState) -> None:
-        """Raise :class:`ViolationFound` if ``world`` has a lasting conflict, or else :class:`TransientConflict`."""
-        monitor = self._monitor
-        if not (conflict := monitor.conflict(self.clients.fronts[world.clients].known)):
-            return
-        if monitor.observed.conflicts_last is None:
-            monitor.observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
-        if not monitor.observed.conflicts_last:
+    def _lasting_conflict(self, world: GlobalState) -> str:
+        """Describe the conflict in ``world``, or return "". Raises :class:`TransientConflict` if it disappears."""
+        observed = self._monitor.observed
+        conflict = self._monitor.conflict(self.clients.fronts[world.clients].known)
+        if conflict and observed.conflicts_last is None:
+            observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
+        if conflict and not observed.conflicts_last:
             raise TransientConflict(("", "agreement"))
-        raise ViolationFound(conflict, "check")
+        return conflict
 
     def _lasts(self, world: GlobalState, seed: int) -> bool:
         """Return whether the nodes never catch up in a random continuation without loss, duplicates and crashes."""

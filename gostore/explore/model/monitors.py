@@ -19,7 +19,7 @@ from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
-from gostore.check.models import REFUSED, Call, FrozenValue, Model, State, freeze, model_named
+from gostore.check.models import REFUSED, BuiltinModel, Call, FrozenValue, Model, State, freeze, model_named
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import NAMES, as_model
 from gostore.core.errors import BadRequest
@@ -28,9 +28,6 @@ from gostore.protocol.values import short, unpack
 
 WAITS: Final = "waits for the answer to"
 """The phrase that a violation message uses for a request that never gets a reply."""
-
-_REFUSE_WITH_FALSE: Final = ("acquire", "release", "enqueue", "append", "add")
-"""The operations of built-in models for which the reply False is a refusal, if it leaves the state unchanged."""
 
 
 class PlannedRequest(NamedTuple):
@@ -143,7 +140,7 @@ class LinearizabilityMonitor(PropertyMonitor):
         if request not in self.operations:
             return super().replied(known, request, ok, data, waiting)
         call, key = self._call(request, ok, data), self._keys[request]
-        self._record_reply(request, completed=call is not None and not self._is_refusal(call))
+        self._record_reply(request, completed=ok and not self._is_rejected(request, data))
         others = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
         possible: set[Linearizations] = set()
         for by_key in map(dict, known):
@@ -158,8 +155,12 @@ class LinearizabilityMonitor(PropertyMonitor):
             return Rejection(f"the answer to {ask.client}'s {ask.kind}, {answer}, fits no order of the requests")
         return frozenset(possible)
 
-    def _is_refusal(self, call: Call) -> bool:
-        return call.reads and call.kind in _REFUSE_WITH_FALSE and not isinstance(self._model, CustomModel)
+    def _is_rejected(self, request: int, data: bytes) -> bool:
+        """Return whether a successful reply means that the operation was rejected, as False does for a lock."""
+        model = self._model
+        return isinstance(model, BuiltinModel) and model.rejected(
+            replace(self.operations[request], result=unpack(data))
+        )
 
     def _fitting(
         self, explanation: PartialLinearization, request: int, call: Call | None, others: tuple[int, ...]

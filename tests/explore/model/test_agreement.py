@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import gostore as gs
+from gostore.core.errors import ConfigError
 
 PROPOSALS = {"n2": [("propose", "a")], "n3": [("propose", "b")]}
 TWO_SENDERS = {"n1": [("say", "a")], "n2": [("say", "b")]}
@@ -33,7 +34,7 @@ class Arbiter:
 
 class DurableArbiter(Arbiter):
     def choose(self, value):
-        chosen = self.me.load() or value
+        chosen = self.me.saved or value
         self.me.save(chosen)
         return chosen
 
@@ -124,17 +125,25 @@ def test_a_broadcast_may_pass_through_a_conflict(protocol, ask, channels):
     assert gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
 
 
-def test_a_conflict_at_the_start_of_a_search_is_judged_like_any_other():
-    for protocol, outcome in ((Broadcast, "holds"), (OneWayBroadcast, "violated")):
-        with gs.simulate(2, protocol=protocol) as cluster:
-            cluster.run(cluster.faults.delay(10.0))
-            cluster.ask_sync("n1", "say", "a")
-            cluster.ask_sync("n2", "say", "b")
-            assert gs.explore(protocol, 2, check="agreement", start=cluster).outcome == outcome
+def search_from_a_conflict(protocol):
+    with gs.simulate(2, protocol=protocol) as cluster:
+        cluster.run(cluster.faults.delay(10.0))
+        cluster.ask_sync("n1", "say", "a")
+        cluster.ask_sync("n2", "say", "b")
+        return gs.explore(protocol, 2, check="agreement", start=cluster)
 
 
-def test_a_node_that_stays_behind_violates_agreement():
-    assert "n1 did not" in gs.explore(OneWayBroadcast, 2, ask=TWO_SENDERS, check="agreement").replay().violation
+def test_a_search_can_start_from_a_conflict_only_if_it_disappears():
+    assert search_from_a_conflict(Broadcast)
+    with pytest.raises(ConfigError, match="wrong already"):
+        search_from_a_conflict(OneWayBroadcast)
+
+
+@pytest.mark.parametrize("ask", [TWO_SENDERS, {"n1": [("say", "a")], "n2": [("say", "a"), ("say", "b")]}])
+def test_a_node_that_stays_behind_violates_agreement(ask):
+    result = gs.explore(OneWayBroadcast, 2, ask=ask, check="agreement")
+    assert 'n2 delivered "b"' in result.found
+    assert result.replay().violation == result.found
 
 
 def test_a_broadcast_is_not_judged_after_a_power_cut():

@@ -72,9 +72,10 @@ def random_history(rng, requests):
 def is_rejected(monitor, replies):
     known = monitor.first
     for reply in replies:
-        if isinstance(known := monitor.replied(known, *reply), Rejection):
-            return True
-    return False
+        known = monitor.replied(known, *reply)
+        if isinstance(known, Rejection):
+            break
+    return isinstance(known, Rejection)
 
 
 @pytest.mark.parametrize("histories", [150, pytest.param(2_000, marks=pytest.mark.slow)])
