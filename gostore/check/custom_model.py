@@ -18,30 +18,42 @@ initial state. Two attributes are optional. ``reads`` lists the kinds of operati
 speeds up the check. ``keyed`` is true if the first argument of each request is a key; each key is then checked
 separately.
 
-A state may be any value. An unhashable state is copied before each step, so ``step`` may modify and return it.
+A state may be any value. A mutable state is copied before each step, so ``step`` may modify and return it. Two states
+are the same if they have equal types and content, with the items of dictionaries in the same order.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from copy import copy, deepcopy
+from dataclasses import is_dataclass
+from types import FunctionType, ModuleType
 from typing import Any, Final, Self
 
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import REFUSED, Call, Model, RefusedType, State, freeze, show_operation, show_value
+from gostore.check.models import REFUSED, Call, Model, RefusedType, State, show_operation, show_value
 from gostore.core.errors import BadRequest
 
 REMEMBERED_MAX: Final = 100_000
 """The size limit of the cache of ``step`` results. A search applies the same operation to the same state many times."""
 
 
-class _HashableState:
-    """A hashable wrapper for a mutable state of a user-defined model. It compares states by content."""
+_PLAIN: Final = frozenset({type(None), int, str, bytes})
+"""The immutable types whose values are equal only to values of the same type."""
 
-    __slots__ = ("content", "value")
+
+class _HashableState:
+    """A hashable wrapper for a state of a user-defined model. It compares states by content.
+
+    ``mutable`` is true if ``step`` could modify the state, which must then be copied first.
+    """
+
+    __slots__ = ("content", "mutable", "value")
 
     def __init__(self, value: Any) -> None:
         self.value = value
         self.content = _content(value)
+        self.mutable = _is_mutable(value)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, _HashableState) and self.content == other.content
@@ -51,30 +63,61 @@ class _HashableState:
 
 
 def _content(value: Any) -> Any:
-    """Return a hashable value that is equal for any two states with equal content."""
-    if isinstance(value, list | tuple):
-        return (type(value), *map(_content, value))
-    if isinstance(value, set | frozenset):
-        return (set, frozenset(map(_content, value)))
-    if isinstance(value, dict):
-        return (dict, frozenset((_content(key), _content(item)) for key, item in value.items()))
-    if _by_identity(value) or (type(value).__hash__ is None and hasattr(value, "__dict__")):
-        return (type(value), _content(vars(value)))
-    return value
+    """Return a hashable value that is equal for two values only if ``step`` cannot tell them apart.
+
+    Python's equality is too coarse for that: it ignores the order of a dictionary, and equates 1, 1.0 and True.
+    """
+    kind = type(value)
+    if kind in _PLAIN:
+        return value
+    parts: Any
+    if isinstance(value, list | tuple | deque | bytearray):
+        parts = tuple(map(_content, value))
+    elif isinstance(value, set | frozenset):
+        parts = frozenset(map(_content, value))
+    elif isinstance(value, dict):
+        parts = tuple((_content(key), _content(item)) for key, item in value.items())
+    elif kind.__hash__ is None and hasattr(value, "tolist"):  # an array
+        parts = _content(value.tolist())
+    elif _is_record(value):
+        parts = None
+    else:
+        return kind, value
+    return kind, parts, tuple((name, _content(item)) for name, item in _attributes(value).items())
 
 
-def _by_identity(value: Any) -> bool:
-    """Return whether ``value`` is an object with attributes that is hashed by identity rather than by content."""
-    return getattr(type(value), "__hash__", None) is object.__hash__ and hasattr(value, "__dict__")
+def _attributes(value: Any) -> dict[str, Any]:
+    """Return the attributes of an instance, from its dictionary and from its slots."""
+    state = object.__getstate__(value)
+    in_dict, in_slots = state if isinstance(state, tuple) else (state, None)
+    return {**(in_dict or {}), **(in_slots or {})}
+
+
+def _is_record(value: Any) -> bool:
+    """Return whether ``value`` is an instance that is compared by its attributes rather than by its own hash."""
+    if isinstance(value, type | FunctionType | ModuleType):
+        return False
+    hashed_by_content = type(value).__hash__ not in (None, object.__hash__) and not is_dataclass(value)
+    return not hashed_by_content and (hasattr(value, "__dict__") or bool(getattr(value, "__slots__", ())))
+
+
+def _is_mutable(value: Any) -> bool:
+    if isinstance(value, tuple | frozenset):
+        return any(map(_is_mutable, value))
+    return type(value).__hash__ is None or _is_record(value)
+
+
+def _is_plain(value: Any) -> bool:
+    return type(value) in _PLAIN or (type(value) is tuple and all(map(_is_plain, value)))
 
 
 def _kept(state: Any) -> State:
     """Return the state in a form that hashes by content, wrapping it in :class:`_HashableState` if necessary."""
-    try:
-        hash(state)
-    except TypeError:
-        return _HashableState(state)
-    return _HashableState(state) if _by_identity(state) else state
+    return state if _is_plain(state) else _HashableState(state)
+
+
+def _value_of(state: State) -> Any:
+    return state.value if isinstance(state, _HashableState) else state
 
 
 def is_custom_model(model: Any) -> bool:
@@ -93,6 +136,8 @@ class CustomModel:
                 f"the model {given.__name__} is created without arguments, which failed: {error}"
             ) from None
         self.name: str = getattr(self._model, "name", type(self._model).__name__)
+        self.description: str = (type(self._model).__doc__ or "").strip().partition("\n")[0]
+        """The first line of the model's docstring."""
         self.initial: State = _kept(getattr(self._model, "initial", None))
         self.keyed = bool(getattr(self._model, "keyed", False))
         reads = getattr(self._model, "reads", ())
@@ -107,10 +152,10 @@ class CustomModel:
         return model
 
     def call(self, operation: Operation) -> Call:
-        """Convert an operation to a hashable :class:`Call` that also identifies its client."""
+        """Convert an operation to a hashable :class:`Call` that also identifies its client and its key."""
         known = operation.outcome is Outcome.OK
-        argument = (operation.process, freeze(operation.argument))
-        result = freeze(operation.result) if known else None
+        argument = (operation.process, _content(operation.key), _content(operation.argument))
+        result = _content(operation.result) if known else None
         call = Call(operation.kind, argument, result, known, operation.kind in self._reads)
         self._operations.setdefault(call, operation)
         return call
@@ -127,7 +172,7 @@ class CustomModel:
 
     def _step(self, state: State, call: Call) -> State | RefusedType:
         operation = self._operations[call]
-        value = deepcopy(state.value) if isinstance(state, _HashableState) else state
+        value = deepcopy(state.value) if isinstance(state, _HashableState) and state.mutable else _value_of(state)
         try:
             after = self._model.step(value, operation)
         except Exception as error:
@@ -139,7 +184,7 @@ class CustomModel:
 
     def show(self, state: State) -> str:
         """Return a readable description of a state."""
-        return show_value(state.value if isinstance(state, _HashableState) else state)
+        return show_value(_value_of(state))
 
 
 def wrap_custom_model(model: Any) -> Model:

@@ -103,3 +103,16 @@ def test_an_error_in_step_is_named() -> None:
 
     with pytest.raises(BadRequest, match=r"Careless.step failed in the state \(\) for pop -> 1: IndexError"):
         gs.check(requests((0, 1, "a", "pop", [], 1)), Careless)
+
+
+def test_operations_that_differ_only_in_their_key_or_in_an_order_stay_distinct() -> None:
+    class Echo:
+        def step(self, state: Any, operation: Any) -> Any:
+            return state if operation.result == [operation.key, *operation.argument][:2] else REFUSED
+
+    for key, argument in (("y", {"a": 1, "b": 2}), ("x", {"b": 2, "a": 1})):
+        history = History("own")
+        history.ok(history.invoke("c", "echo", "x", {"a": 1, "b": 2}), ["x", "a"])
+        assert gs.check(history, Echo)
+        history.ok(history.invoke("c", "echo", key, argument), ["x", "a"])
+        assert gs.check(history, Echo).outcome == "violated"
