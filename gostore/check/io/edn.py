@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 DEPTH_MAX: Final = 200
-"""The maximum nesting depth of collections in one EDN form."""
+"""The maximum nesting depth of collections and tags in one EDN form."""
 
 _TOKEN: Final = re.compile(
     r"""[\s,]*(?:(?P<comment>;[^\n]*)
@@ -131,7 +131,9 @@ class Reader:
             return _plain(kind, text, at)
 
     def _value(self, depth: int, at: int) -> Any:
-        form = self._form("", depth)
+        if depth >= DEPTH_MAX:
+            raise EdnSyntaxError(f"more than {DEPTH_MAX} nested tags and collections", at)
+        form = self._form("", depth + 1)
         if form is _END:
             raise EdnSyntaxError("a tag has no value after it", at)
         return form

@@ -17,6 +17,7 @@ from gostore.check.history import History, Operation, Outcome, line_error
 from gostore.check.io.edn import Keyword
 from gostore.check.io.history_lines import HistoryLine, HistoryReadOptions, finish, pair_completions
 from gostore.check.models import FrozenValue, freeze, show_value
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 
 _EXPECTED: Final = "a transaction [[:append KEY VALUE] [:r KEY [VALUES ...]]] or [[:w KEY VALUE] [:r KEY VALUE]]"
 _KINDS: Final = {"append": "append", "r": "read", "read": "read", "w": "write", "write": "write"}
@@ -31,17 +32,17 @@ Step = Sequence[Any]
 def transactions_history(entries: list[HistoryLine], name: str, reading: HistoryReadOptions) -> History:
     """Build a history from Elle-style transactions: model ``transactions`` for appends, ``registers`` for writes.
 
-    Raises :class:`BadRequest` for a malformed transaction, or if the history mixes appends and writes.
+    Raises :class:`BadRequest` for a malformed transaction, if the history mixes lists and registers, or if a value is
+    appended to a key twice.
     """
     steps = [_steps(entry, name) for entry in entries]
-    kinds = {step[0] for txn_steps in steps for step in txn_steps}
-    if {"append", "write"} <= kinds:
-        raise line_error(name, entries[0].line, "either appends to lists or writes of registers", "both")
-    history = History(REGISTERS if "write" in kinds else "transactions")
+    history = History(_model_of(entries, steps, name, reading))
     of = {id(entry): txn_steps for entry, txn_steps in zip(entries, steps, strict=True)}
     transactions: list[tuple[Operation, list[Step]]] = []
+    first_lines: list[HistoryLine] = []
 
     def begin(entry: HistoryLine) -> Operation:
+        first_lines.append(entry)
         return history.invoke(entry.process, "txn", None, [list(s) for s in of[id(entry)]], time_s=entry.time_s)
 
     pairs: Iterable[tuple[Operation, HistoryLine | None]] = pair_completions(entries, name, begin)
@@ -59,10 +60,47 @@ def transactions_history(entries: list[HistoryLine], name: str, reading: History
             ]
             operation.result = observed if operation.known else None
     else:
-        _ListVersions(transactions).judge()
+        _ListVersions(transactions, _writers(transactions, first_lines, name)).judge()
         for operation in history:
             operation.argument = None
     return history
+
+
+def _model_of(entries: list[HistoryLine], steps: list[list[Step]], name: str, reading: HistoryReadOptions) -> str:
+    """Decide whether the keys are lists or registers: by the kind of the writes, or else by the values read."""
+    flat = [(entry, step) for entry, txn_steps in zip(entries, steps, strict=True) for step in txn_steps]
+    writes = [(entry, kind) for entry, (kind, _, _) in flat if kind != "read"]
+    for entry, kind in writes:
+        if kind != writes[0][1]:
+            raise line_error(name, entry.line, "either appends to lists or writes of registers", entry.text)
+    scalar_reads = [
+        entry for entry, (kind, _, value) in flat
+        if kind == "read" and entry.type == "ok" and not isinstance(value, list | None)
+    ]  # fmt: skip
+    if not writes:
+        return REGISTERS if scalar_reads or reading.model == REGISTERS else TRANSACTIONS
+    if writes[0][1] == "write":
+        return REGISTERS
+    if scalar_reads:
+        expected = "a list or nil as the value of a read, because other transactions append"
+        raise line_error(name, scalar_reads[0].line, expected, scalar_reads[0].text)
+    return TRANSACTIONS
+
+
+def _writers(
+    transactions: list[tuple[Operation, list[Step]]], first_lines: list[HistoryLine], name: str
+) -> dict[tuple[FrozenValue, FrozenValue], Operation]:
+    """Map each (key, element) to the transaction that appended it. ``first_lines`` is indexed by transaction id."""
+    writers: dict[tuple[FrozenValue, FrozenValue], Operation] = {}
+    for operation, steps in sorted(transactions, key=lambda transaction: transaction[0].id):
+        for key, value in ((key, value) for kind, key, value in steps if kind == "append"):
+            element = (freeze(key), freeze(value))
+            if element in writers:
+                entry, earlier = first_lines[operation.id], first_lines[writers[element].id]
+                expected = f"every value to be appended to a key once; line {earlier.line} appends {value!r} to {key!r}"
+                raise line_error(name, entry.line, expected, entry.text)
+            writers[element] = operation
+    return writers
 
 
 def _steps(entry: HistoryLine, name: str) -> list[Step]:
@@ -83,14 +121,19 @@ class _ListVersions:
     """Derives the versions of list elements, and rewrites each result for :mod:`gostore.check.txn.transactions`."""
 
     transactions: list[tuple[Operation, list[Step]]]
+    writers: dict[tuple[FrozenValue, FrozenValue], Operation]
     longest: dict[FrozenValue, list[FrozenValue]] = field(default_factory=dict)
-    writers: dict[tuple[FrozenValue, FrozenValue], Operation] = field(default_factory=dict)
+    appended: dict[tuple[FrozenValue, int], list[FrozenValue]] = field(default_factory=dict)
+    """The elements that a transaction appended to a key, in order: (key, id of the transaction) -> elements."""
+    labels: dict[FrozenValue, str] = field(default_factory=dict)
+    """The name of each key in the results. Different keys have different names, even 1 and "1"."""
 
     def judge(self) -> None:
+        self._name_keys()
         for operation, steps in self.transactions:
             for kind, key, value in steps:
                 if kind == "append":
-                    self._append(operation, freeze(key), value)
+                    self.appended.setdefault((freeze(key), operation.id), []).append(freeze(value))
                 elif operation.known and len(value or ()) > len(self.longest.get(freeze(key), ())):
                     self.longest[freeze(key)] = [freeze(item) for item in value]
         versions = {
@@ -99,13 +142,13 @@ class _ListVersions:
         for operation, steps in self.transactions:
             operation.result = self._result(operation, steps, versions)
 
-    def _append(self, operation: Operation, key: FrozenValue, value: Any) -> None:
-        other = self.writers.setdefault((key, freeze(value)), operation)
-        if other is not operation:
-            raise line_error(
-                "history", operation.id + 1, "every value to be appended to a key once",
-                f"{value!r} was appended to {key!r} by transactions {other.id} and {operation.id}",
-            )  # fmt: skip
+    def _name_keys(self) -> None:
+        keys = {freeze(key): key for _, steps in self.transactions for _, key, _ in steps}
+        uses: Counter[str] = Counter()
+        for frozen, key in keys.items():
+            label = show_value(key).strip('"')
+            uses[label] += 1
+            self.labels[frozen] = label if uses[label] == 1 else f"{label} (key {uses[label]} of that name)"
 
     def _result(
         self, operation: Operation, steps: list[Step], versions: dict[FrozenValue, dict[FrozenValue, int]]
@@ -118,7 +161,8 @@ class _ListVersions:
         own: dict[FrozenValue, list[FrozenValue]] = {}
         me = f"T{operation.id}"
         for kind, raw, value in steps:
-            key, label = freeze(raw), show_value(raw).strip('"')
+            key = freeze(raw)
+            label = self.labels[key]
             if kind == "append":
                 item = freeze(value)
                 own.setdefault(key, []).append(item)
@@ -140,8 +184,11 @@ class _ListVersions:
             if ahead:
                 faults.append(["internal", f"{me} read {ahead[0]!r} from {label} before it appended that itself"])
                 continue
-            reads[label] = len(before)
-            faults += self._faults(me, key, label, items)
+            impossible = self._faults(me, key, label, items)
+            dirty = [] if impossible else self._dirty_reads(me, key, label, before)
+            faults += impossible + dirty
+            if not dirty:  # a dirty read has no committed version, and the graph would report it again
+                reads[label] = len(before)
         for key, mine in own.items():
             own_versions = [versions[key][item] for item in mine if item in versions.get(key, {})]
             if (
@@ -168,6 +215,25 @@ class _ListVersions:
         if unwritten:
             faults.append(["garbage read", f"{me} read {unwritten[0]!r} from {label}, which was never appended"])
         return faults
+
+    def _dirty_reads(self, me: str, key: FrozenValue, label: str, items: list[FrozenValue]) -> list[list[str]]:
+        """Find the first element that was aborted (G1a), or is not among all appends of its transaction (G1b).
+
+        The dependency graph knows only the version of a whole list, which is that of its last element.
+        """
+        index = 0
+        while index < len(items):
+            writer = self.writers[key, items[index]]
+            whole = self.appended[key, writer.id]
+            if writer.outcome is Outcome.FAIL:
+                name, why = "G1a", f"the aborted T{writer.id} appended {items[index]!r}"
+            elif items[index : index + len(whole)] != whole:
+                name, why = "G1b", f"T{writer.id} appended {_show(whole)} together"
+            else:
+                index += len(whole)
+                continue
+            return [[name, f"{me} read {_show(items)} from {label}, although {why}"]]
+        return []
 
 
 def _show(items: list[FrozenValue]) -> str:
