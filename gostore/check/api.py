@@ -322,12 +322,14 @@ def _check_deliveries(given: Iterable[Any], run: Any, spec: Specification) -> An
     seen = {"deliveries": len(deliveries), "delivering_nodes": len({delivery.node for delivery in deliveries})}
     if forgotten := getattr(given, "forgotten", 0):
         return _inconclusive(f"the oldest {forgotten:,} deliveries were dropped; check a shorter run", seen)
+    if not deliveries:
+        return _inconclusive("nothing was delivered", seen)
     if isinstance(spec.check, Delivered):
         violation = DeliveryViolation(text) if (text := spec.check(deliveries)) else None
     elif name == "agreement" and run is not None:
         correct = correct_nodes(run, deliveries)
         violation = agreement(deliveries, correct)
-        if violation is None and deliveries and not any(delivery.node in correct for delivery in deliveries):
+        if violation is None and not any(delivery.node in correct for delivery in deliveries):
             return _inconclusive("only nodes that have crashed or left delivered anything", seen)
         if violation is not None and violation.repairable and (unfinished := why_unfinished(run)):
             return _inconclusive(f"{violation.text} yet, but {unfinished}; let the run continue", seen)
@@ -336,6 +338,4 @@ def _check_deliveries(given: Iterable[Any], run: Any, spec: Specification) -> An
     checked = CheckCoverage((name,), seen=seen)
     if violation is not None:
         return Answer("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
-    if not deliveries:
-        return _inconclusive("nothing was delivered", seen)
     return Answer("fine", f"the deliveries pass the check {name!r}", checked=checked)

@@ -6,9 +6,9 @@ succeeded. False means that it was rejected and changed nothing, except in a set
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from copy import copy
-from dataclasses import replace
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Final, Self
 
 from gostore.check.history import Operation
@@ -25,14 +25,11 @@ from gostore.check.models import (
     show_value,
     thaw,
 )
+from gostore.check.request_mapping import client_of
 from gostore.core.errors import BadRequest
 
 ACQUIRE: Final = ("acquire", "enter", "lock")
 RELEASE: Final = ("release", "leave", "unlock")
-
-
-def _refused(operation: Operation, known: bool) -> bool:
-    return known and operation.result is False
 
 
 def _done(operation: Operation) -> Operation:
@@ -49,7 +46,7 @@ def first_items(model: str, value: Any) -> Iterable[Any]:
 class Lock(BuiltinModel):
     """The model of a mutual-exclusion lock: ``acquire`` (``enter``, ``lock``) and ``release`` (``leave``, ``unlock``).
 
-    The state is the client that holds the lock. That name only serves explanations, because any client may release it.
+    The state is the client that holds the lock. Only that client can release it.
     """
 
     name = "lock"
@@ -61,28 +58,29 @@ class Lock(BuiltinModel):
     def call(self, operation: Operation) -> Call:
         call = super().call(operation)
         kind = "acquire" if operation.kind in ACQUIRE else "release"
-        return Call(kind, str(operation.process), call.result, call.known, call.reads)
+        return Call(kind, client_of(operation), call.result, call.known, call.reads)
 
     def _check(self, operation: Operation, known: bool) -> bool:
         if operation.kind not in (*ACQUIRE, *RELEASE):
             raise operation_error(operation, "acquire or release")
-        return _refused(operation, known)
+        return known and self.rejected(operation)
 
     def step(self, state: State, call: Call) -> State | RefusedType:
         if call.reads:
             return state
         if call.kind == "acquire":
             return call.argument if state is None else REFUSED
-        return REFUSED if state is None else None
+        return None if state == call.argument else REFUSED
 
     def show(self, state: State) -> str:
         return "free" if state is None else f"held by {state}"
 
 
 class Queue(BuiltinModel):
-    """The model of a FIFO queue: ``enqueue`` value and ``dequeue`` -> value.
+    """The model of a FIFO queue: ``enqueue`` value, ``dequeue`` -> value, and ``drain`` -> all values.
 
-    ``dequeue`` returns None if the queue is empty, or if its first item is None.
+    ``dequeue`` returns None if the queue is empty, or if its first item is None. As in Jepsen, a drain is not atomic:
+    it dequeues until it finds the queue empty (see :class:`DrainedQueue`).
     """
 
     name = "queue"
@@ -91,24 +89,30 @@ class Queue(BuiltinModel):
     holds_none = False
     """Whether the queue can contain None. If so, a dequeue that returns None may have removed an item."""
 
-    def fitted(self, operations: Iterable[Operation]) -> Self:
+    def fitted(self, operations: Iterable[Operation]) -> BuiltinModel:
+        operations = list(operations)
         model = copy(self)
         model.holds_none = None in self.initial or any(o.kind == "enqueue" and o.argument is None for o in operations)
-        return model
+        return DrainedQueue(model) if any(o.kind == "drain" for o in operations) else model
 
     def _first(self, value: Any) -> State:
         return tuple(freeze(item) for item in first_items(self.name, value))
 
     def _check(self, operation: Operation, known: bool) -> bool:
-        if operation.kind not in ("enqueue", "dequeue"):
-            raise operation_error(operation, "enqueue VALUE or dequeue -> VALUE")
-        if operation.kind == "enqueue":
-            return _refused(operation, known)
-        return known and operation.result is None and not self.holds_none
+        match operation.kind:
+            case "enqueue":
+                return known and self.rejected(operation)
+            case "dequeue":
+                return known and operation.result is None and not self.holds_none
+            case "drain" if not known or isinstance(operation.result, list | tuple):
+                return False
+        raise operation_error(operation, "enqueue VALUE, dequeue -> VALUE or drain -> [VALUES]")
 
     def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "enqueue":
             return state if call.reads else (*state, call.argument)
+        if call.kind == "drain":
+            return () if not call.known or call.result == ("array", *state) else REFUSED
         if not call.known:
             return state[1:]
         if call.result is None and not state:
@@ -117,6 +121,64 @@ class Queue(BuiltinModel):
 
     def show(self, state: State) -> str:
         return f"[{', '.join(show_value(thaw(item)) for item in state)}]"
+
+
+@dataclass(slots=True)
+class _DrainStep(Operation):
+    """Step number ``index`` of a drain: the dequeue of one item, or finally the drain's look at the empty queue."""
+
+    _: KW_ONLY
+    index: int
+
+
+class DrainedQueue(BuiltinModel):
+    """The model of a queue for a history with drains, whose steps may interleave with other operations.
+
+    Each step of a drain becomes an operation with the drain's interval. To keep the steps in order, the state pairs the
+    items of the queue with the set of (drain, index of its next step).
+    """
+
+    name = Queue.name
+
+    def __init__(self, queue: Queue) -> None:
+        self._queue = queue
+        self.initial = (queue.initial, frozenset())
+
+    def expanded(self, operations: Sequence[Operation]) -> Sequence[Operation]:
+        items_max = len(self._queue.initial) + sum(o.kind == "enqueue" for o in operations)
+        steps: list[Operation] = []
+        for operation in operations:
+            if operation.kind != "drain":
+                steps.append(operation)
+            elif not operation.known:  # it may have removed any number of items
+                steps += [replace(operation, kind="dequeue")] * items_max
+            else:
+                self._queue.call(operation)
+                last = _DrainStep(*operation.field_values(), index=len(operation.result))
+                steps += [replace(last, kind="dequeue", result=item, index=i) for i, item in enumerate(last.result)]
+                steps.append(last)
+        return steps
+
+    def call(self, operation: Operation) -> Call:
+        call = self._queue.call(operation)
+        if not isinstance(operation, _DrainStep):
+            return call
+        return Call(f"drain {operation.kind}", (operation.id, operation.index), call.result, call.known, False)
+
+    def step(self, state: State, call: Call) -> State | RefusedType:
+        items, progress = state
+        if not call.kind.startswith("drain "):
+            after = self._queue.step(items, call)
+            return after if after is REFUSED else (after, progress)
+        drain, index = call.argument
+        if (index and call.argument not in progress) or (
+            call.known and items[:1] != ((call.result,) if call.kind == "drain dequeue" else ())
+        ):
+            return REFUSED
+        return items[1:], progress - {call.argument} | {(drain, index + 1)}
+
+    def show(self, state: State) -> str:
+        return self._queue.show(state[0])
 
 
 class Set(BuiltinModel):
@@ -181,7 +243,7 @@ class Log(BuiltinModel):
     def _check(self, operation: Operation, known: bool) -> bool:
         match operation.kind, operation.result:
             case "append", int() | None:
-                return _refused(operation, known)
+                return known and self.rejected(operation)
             case "read", list() | tuple():
                 return True
             case _ if not known and operation.kind in ("append", "read"):
@@ -226,7 +288,7 @@ class Counter(BuiltinModel):
     def _check(self, operation: Operation, known: bool) -> bool:
         match operation.kind, operation.argument, operation.result:
             case (("add" | "increment"), int() | None, int() | None):
-                return _refused(operation, known)
+                return known and self.rejected(operation)
             case "read", _, int():
                 return True
             case "read", _, _ if not known:

@@ -28,7 +28,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from enum import StrEnum
 from operator import itemgetter
 from pathlib import Path
@@ -95,6 +95,10 @@ class Operation:
     def known(self) -> bool:
         """Whether the client learned the result."""
         return self.outcome is Outcome.OK
+
+    def field_values(self) -> list[Any]:
+        """Return the arguments that construct this operation, for example as an instance of a subclass."""
+        return [getattr(self, field.name) for field in fields(Operation)]
 
 
 class History:

@@ -7,7 +7,7 @@ operation either leads to exactly one next state, or cannot have returned its re
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from copy import copy
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, Self
@@ -130,11 +130,18 @@ class BuiltinModel:
         """Return whether a completed operation was rejected, so that it neither changed nor revealed the state."""
         return operation.result is False and operation.kind in self.rejectable
 
-    def fitted(self, operations: Iterable[Operation]) -> Self:
+    def fitted(self, operations: Iterable[Operation]) -> BuiltinModel:
         """Return a model specialized for these operations. Some models have simpler rules if certain values never
         occur.
         """
         return self
+
+    def expanded(self, operations: Sequence[Operation]) -> Sequence[Operation]:
+        """Return the operations, with each one that is not atomic replaced by its atomic steps."""
+        return operations
+
+    def step(self, state: State, call: Call) -> State | RefusedType:
+        raise NotImplementedError
 
     def starting(self, value: Any) -> Self:
         """Return a copy of the model with the initial value ``value``. Raises :class:`BadRequest` if it is invalid."""

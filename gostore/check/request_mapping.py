@@ -8,7 +8,8 @@ argument ``kinds`` of :func:`as_model` adds others.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import KW_ONLY, dataclass, replace
+from itertools import count
 from typing import Any, Final
 
 from gostore.check.custom_model import CustomModel
@@ -16,7 +17,10 @@ from gostore.check.history import History, Operation
 from gostore.core.errors import BadRequest
 
 MODEL: Final = "requests"
-"""The model name of a history of raw requests. Each operation's argument is ``{"node": name, "args": [...]}``."""
+"""The model name of a history of raw requests. Each operation's argument is ``{"node": name, "args": [...]}``.
+
+It also has ``"named": True`` if the client chose a name that the cluster could have given it, such as ``n1/2``.
+"""
 
 NAMES: Final[dict[str, dict[str, str]]] = {
     "lock": dict.fromkeys(("acquire", "enter", "lock", "take"), "acquire")
@@ -42,6 +46,19 @@ _ARGUMENTS: Final = {"write": 1, "cas": 2, "put": 1, "append": 1, "add": 1, "rem
 _KEYED: Final = ("register", "key_value", "lock")
 
 
+@dataclass(slots=True)
+class UnnamedRequest(Operation):
+    """A request whose client gave no name, and may be any of several clients of ``node``."""
+
+    _: KW_ONLY
+    node: str
+
+
+def client_of(operation: Operation) -> str:
+    """Return the name that identifies an operation's client from one request to the next."""
+    return operation.node if isinstance(operation, UnnamedRequest) else str(operation.process)
+
+
 def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str | None] | None = None) -> History:
     """Convert a history of requests into a history of ``model``'s operations. Return any other history unchanged.
 
@@ -56,7 +73,7 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
         raise BadRequest(f"requests cannot be checked against {model!r}; the models are {', '.join(NAMES)}")
     names: dict[str, str | None] = {**NAMES[model], **(kinds or {})}
     converted = []
-    for operation in history:
+    for operation in _with_unnamed_clients(history) if model == "lock" else history:
         if operation.kind not in names:
             raise BadRequest(
                 f"a {model} has no request {operation.kind!r}; it has {', '.join(NAMES[model])}. Say what it means: "
@@ -66,6 +83,31 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
         if kind is not None:
             converted.append(_translated(operation, kind, model))
     return history.derive(model, converted)
+
+
+def _with_unnamed_clients(history: History) -> list[Operation]:
+    """Return the requests, as :class:`UnnamedRequest` for each node whose clients all have automatic names.
+
+    A cluster gives a request without a client the first free name of ``n1``, ``n1/2``, ... Such a name changes from one
+    request of a client to the next, so it cannot identify the holder of a lock.
+    """
+    busy: set[int | str] = set()
+    named: set[Any] = set()
+    for operation, begins in history.moments():
+        if not begins:
+            busy.discard(operation.process)
+        elif isinstance(request := operation.argument, dict):
+            node = request.get("node")
+            names = (node if number == 1 else f"{node}/{number}" for number in count(1))
+            if request.get("named") or operation.process != next(name for name in names if name not in busy):
+                named.add(node)
+            busy.add(operation.process)
+    return [
+        UnnamedRequest(*o.field_values(), node=str(o.argument["node"]))
+        if isinstance(o.argument, dict) and o.argument.get("node") not in named
+        else o
+        for o in history
+    ]
 
 
 def _for_own(history: History, model: CustomModel, kinds: Mapping[str, str | None]) -> History:

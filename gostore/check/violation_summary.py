@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
 
+from gostore.check.builtin_models import ACQUIRE, RELEASE
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.linearizability.checker import KeyVerdict, Linearizability, Verdict
 from gostore.check.linearizability.counterexample import Counterexample
 from gostore.check.models import show_operation, show_value
+from gostore.check.request_mapping import client_of
 from gostore.check.txn.checker import Serializability
+
+OTHERS_SHOWN_MAX: Final = 3
+"""The most operations that a summary names besides the impossible one."""
 
 ViolationSummary = tuple[str, float | None, tuple[Operation, ...]]
 """The summary of a violation: (description, time in seconds, the operations that contradict each other)."""
@@ -18,31 +24,46 @@ def summarize_violation(history: History, result: Linearizability | Serializabil
     """Summarize the violation that a checker has found in ``history``."""
     if isinstance(result, Serializability):
         return result.anomalies[0].text.splitlines()[0], None, ()
-    if result.model == "lock" and (both := _both_inside(history)) is not None:
-        return both
+    if result.model == "lock" and (found := _both_inside(history) or _foreign_release(history)) is not None:
+        return found
     key = next(key for key in result.keys if key.verdict is Verdict.NOT)
     return _impossible(history, key, result.initial)
 
 
-def _both_inside(history: History) -> ViolationSummary | None:
-    """Describe the first time at which two clients certainly hold the same lock, or return None if there is none.
+def _lock_moments(history: History) -> Iterator[tuple[Operation, list[Operation]]]:
+    """Yield each acquire at its return and each release at its invocation, with the acquires that hold the lock then.
 
     A client certainly holds the lock from the return of its acquire to the invocation of its release.
     """
-    inside: dict[Any, dict[Any, Operation]] = {}
-    moments = [(o.returned, True, o) for o in history if o.outcome is Outcome.OK and o.kind in ("acquire", "enter")]
-    moments += [
-        (o.invoked, False, o) for o in history if o.kind in ("release", "leave", "unlock") and o.result is not False
-    ]
-    for _, enters, operation in sorted(moments, key=lambda moment: moment[0] or 0):
-        holders = inside.setdefault(repr(operation.key), {})
-        if not enters:
-            holders.pop(operation.process, None)
-        elif operation.result is not False:
-            holders[operation.process] = operation
-            if len(holders) > 1:
-                first, second = list(holders)[-2:]
-                return f"{first} and {second} are both inside", operation.returned_s, tuple(holders.values())[-2:]
+    holders_by_key: dict[str, list[Operation]] = {}
+    for operation, begins in history.moments():
+        holders = holders_by_key.setdefault(repr(operation.key), [])
+        if operation.result is False or operation.outcome is Outcome.FAIL:
+            continue
+        if operation.kind in ACQUIRE and operation.known and not begins:
+            yield operation, holders
+            holders.append(operation)
+        elif operation.kind in RELEASE and begins:
+            yield operation, holders
+            holders[:] = [holder for holder in holders if client_of(holder) != client_of(operation)]
+
+
+def _both_inside(history: History) -> ViolationSummary | None:
+    """Describe the first time at which two clients certainly hold the same lock, or return None if there is none."""
+    for operation, holders in _lock_moments(history):
+        if operation.kind in ACQUIRE and holders and (first := holders[-1]).process != operation.process:
+            return f"{first.process} and {operation.process} are both inside", operation.returned_s, (first, operation)
+    return None
+
+
+def _foreign_release(history: History) -> ViolationSummary | None:
+    """Describe the first release by a client that has no acquire, while another holds the lock, or return None."""
+    acquires = (o for o in history if o.kind in ACQUIRE and o.result is not False and o.outcome is not Outcome.FAIL)
+    acquirers = {(repr(operation.key), client_of(operation)) for operation in acquires}
+    for operation, holders in _lock_moments(history):
+        if operation.known and holders and (repr(operation.key), client_of(operation)) not in acquirers:
+            sentence = f"{operation.process} released the lock that {holders[-1].process} had acquired"
+            return sentence, operation.returned_s, (holders[-1], operation)
     return None
 
 
@@ -89,10 +110,21 @@ def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSumma
             what = f"{show_value(odd.result)}{of.replace(' of ', ' from ', 1)}"
             about = (*(o for o in source if o not in counterexample.operations), *counterexample.operations)
             return f"{odd.process} read {what}, although {there}", odd.returned_s, about
-    others = [f"{o.process}'s {show_operation(o)}" for o in counterexample.operations if o is not odd][-3:]
-    context = f" given {' and '.join(others)}" if others else ""
-    return (
-        f"{odd.process}'s {description} is impossible{context}; the state before was {counterexample.states[0]}",
-        odd.returned_s,
-        counterexample.operations,
-    )
+    others = [o for o in counterexample.operations if o is not odd]
+    start = f"the state before {'these operations' if others else 'it'} was {' or '.join(counterexample.states)}"
+    sentence = f"{odd.process}'s {description} is impossible{_context(odd, others)}; {start}"
+    return sentence, odd.returned_s, counterexample.operations
+
+
+def _context(odd: Operation, others: Sequence[Operation]) -> str:
+    """Name the latest of the operations that contradict ``odd``, grouped by their place in time relative to it."""
+    groups: dict[str, list[str]] = {}
+    for other in others[-OTHERS_SHOWN_MAX:]:
+        if other.known and (other.returned or 0) < odd.invoked:
+            relation = "after"
+        else:
+            relation = "before" if odd.returned is not None and odd.returned < other.invoked else "concurrently with"
+        groups.setdefault(relation, []).append(f"{other.process}'s {show_operation(other)}")
+    text = ",".join(f" {relation} {' and '.join(names)}" for relation, names in groups.items())
+    omitted = len(others) - OTHERS_SHOWN_MAX
+    return f"{text}, given {omitted:,} more" if omitted > 0 else text

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
 import gostore.check
 from gostore.check import History
 from gostore.check.deliveries import agreement, once, order
-from gostore.core.errors import BadRequest
+from gostore.check.specification import Specification
+from gostore.cli import main
+from gostore.core.errors import BadRequest, GoStoreError
 from tests.support.histories import requests
 
 
@@ -124,3 +129,130 @@ def test_details_are_shown_as_lines() -> None:
 
 def test_a_lock_that_is_fine_says_so() -> None:
     assert str(gostore.check(requests((0, 1, "a", "enter", [], None)), "lock")) == "fine: never two inside"
+
+
+def test_the_summary_places_the_other_operations_in_time() -> None:
+    stale = requests((0, 1, "a", "append", ["k", "x"], None), (6, 7, "b", "get", ["k"], ""))
+    assert gostore.check(stale, "key_value").sentence == (
+        'b\'s get of "k" -> "" is impossible after a\'s append "x"; the state before these operations was ""'
+    )
+    twice = requests((0, 3, "a", "add", [1], 1), (1, 4, "b", "add", [1], 1))
+    assert "b's add 1 -> 1 is impossible concurrently with a's add 1 -> 1" in gostore.check(twice, "counter").sentence
+
+
+@pytest.mark.parametrize(
+    ("returned", "sentence"),
+    [
+        *((holds, "the invariant holds") for holds in (None, True, "", [], (), set(), {})),
+        (False, "invariant does not hold"),
+        (0, "invariant does not hold"),
+        (["n1", "n2"], "invariant does not hold: ['n1', 'n2']"),
+    ],
+)
+def test_what_an_invariant_may_return(returned: object, sentence: str) -> None:
+    def invariant(nodes: Any) -> object:
+        return returned
+
+    assert gostore.check(Cluster(n1=""), invariant).sentence == sentence
+
+
+class Account:
+    balance = 100
+
+    def on_request(self, request: Any) -> Any:
+        if request.kind == "typo":
+            return self.balanse  # type: ignore[attr-defined]
+        if request.kind == "pay":
+            self.balance += request.args[0]
+        return self.balance
+
+
+def solvent(nodes: Any) -> str:
+    return "n1 is in debt" if nodes["n1"].balance < 0 else ""
+
+
+BANK = Specification(Account, 2, check="counter", initial=100, kinds={"pay": "add", "typo": None}, always=solvent)
+
+
+def test_a_specification_has_both_of_its_properties_checked() -> None:
+    with gostore.simulate(2, protocol=Account) as cluster:
+        assert gostore.check(cluster, BANK).reason == "the history has no operation"
+        cluster.ask_sync("n1", "pay", -60)
+        for what in (cluster, cluster.history):
+            answer = gostore.check(what, BANK)
+            assert (answer.outcome, answer.reason, answer.spec) == ("holds", "", BANK)
+            assert answer.checked.properties == ("counter", "solvent")
+            assert answer.checked.seen == {"operations": 1, "completed": 1, "keys": 1, "nodes": 2}
+        assert gostore.check(cluster, BANK, initial=0).outcome == "violated"
+        cluster.ask_sync("n1", "pay", -60)
+        assert gostore.check(cluster, BANK).sentence == "n1 is in debt"
+        assert gostore.check(cluster, Specification()).reason == "the specification has no property"
+        with pytest.raises(BadRequest, match="gs.check sends no requests"):
+            gostore.check(cluster, BANK.replace(peek="read"))
+    saved = History.load(cluster.history.dump())
+    with pytest.raises(BadRequest, match="needs the cluster itself"):
+        gostore.check(saved, BANK)
+    with pytest.raises(BadRequest, match="a check of deliveries"):
+        gostore.check(saved, "agreement")
+
+
+def test_the_turning_point_and_the_situations_receive_the_specification() -> None:
+    class Receiving(Cluster):
+        def turning_point(self, spec: Specification) -> Specification:
+            return spec
+
+        situations = turning_point
+
+    answer = gostore.check(Receiving(), "counter", initial=100, kinds={"pay": "add"})
+    assert answer.turning_point() is answer.situations() is answer.spec
+    assert (answer.spec.check, answer.spec.initial, answer.spec.kinds) == ("counter", 100, {"pay": "add"})
+
+
+def test_an_invariant_needs_its_nodes() -> None:
+    with gostore.simulate(2, protocol=Account) as cluster:
+        cluster.faults.kill_sync("n1")
+        assert gostore.check(cluster, solvent).reason == "the invariant needs n1, which is not running"
+        cluster.faults.kill_sync("n2")
+        answer = gostore.check(cluster, lambda nodes: None)
+    assert (bool(answer), answer.outcome, answer.checked.properties) == (False, "inconclusive", ())
+    assert "no node is running" in str(answer)
+
+
+def command(history: History, folder: Path, *options: str) -> tuple[int, dict[str, Any]]:
+    history.save(folder / "run.jsonl")
+    result = CliRunner().invoke(main, ["check", str(folder / "run.jsonl"), "--json", *options])
+    return result.exit_code, json.loads(result.stdout.splitlines()[-1])
+
+
+def test_an_exception_makes_a_check_inconclusive_but_excuses_no_violation(tmp_path: Path) -> None:
+    with gostore.simulate(2, protocol=Account) as cluster:
+        cluster.ask_sync("n1", "read")
+        with pytest.raises(GoStoreError):
+            cluster.ask_sync("n2", "typo")
+        cluster.faults.restart_sync("n2")
+        for check in (BANK, solvent):
+            assert "n2 failed in on_request" in gostore.check(cluster, check).reason
+        assert gostore.check(cluster, BANK, initial=0).outcome == "violated"
+    cluster.history.operations[1].kind = "read"
+    status, figures = command(cluster.history, tmp_path, "--model", "counter", "--initial", "100")
+    assert (status, figures["verdict"], figures["outcome"]) == (3, "unknown", "inconclusive")
+    assert "died of an exception" in figures["reason"]
+    assert command(cluster.history, tmp_path, "--model", "counter")[0] == 1
+    assert command(cluster.history, tmp_path, "--model", "countre")[0] == 2
+
+
+@pytest.mark.parametrize(
+    ("history", "reason"),
+    [
+        (requests(), "the history has no operation"),
+        (requests((0, None, "a", "enter", [], None)), "no operation completed"),
+        (requests((0, 1, "a", "enter", [], False), (2, 3, "a", "leave", [], False)), "was refused"),
+    ],
+)
+def test_a_history_with_nothing_to_judge_is_inconclusive(history: History, reason: str, tmp_path: Path) -> None:
+    answer = gostore.check(history, "lock")
+    assert (bool(answer), answer.fine, answer.verdict, answer.exit_status) == (False, False, "unknown", 3)
+    assert reason in answer.reason
+    assert answer.reason in str(answer)
+    status, figures = command(history, tmp_path, "--model", "lock")
+    assert (status, figures["reason"], figures["checked"]) == (3, answer.reason, answer.checked.to_dict())

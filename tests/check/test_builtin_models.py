@@ -1,144 +1,276 @@
-"""Lock, queue, set, log and counter against a search through every order, on small histories."""
+"""Every model of an object, built in or user-defined, against a search through all orders of small histories."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import combinations, permutations
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, event, given, settings
-from hypothesis import strategies as st
 
-from gostore.check import History, Operation, Outcome, Verdict, check_linearizable
+import gostore as gs
+from gostore.check import REFUSED, History, Operation, Outcome
+from tests.support.brute_force import Span, case_counts, compare, has_order, schedule
+from tests.support.histories import requests
 
-WRONG = object()
-"""No object of this kind answers so."""
-
-
-def after(model: str, state: Any, kind: str, argument: Any, result: Any, *, known: bool = True) -> Any:
-    """The state after an operation, written as plainly as possible; :data:`WRONG` if it cannot give this result."""
-    if known and result is False and kind in ("acquire", "release", "enqueue", "append", "add") and model != "set":
-        return state  # it was refused
-    match model, kind:
-        case "lock", _:
-            return WRONG if (state == "held") == (kind == "acquire") else "held" if kind == "acquire" else "free"
-        case ("queue", "enqueue") | ("log", "append"):
-            return [*state, argument] if model == "queue" or result in (None, len(state)) else WRONG
-        case "queue", "dequeue":
-            return state[1:] if not known or result == (state[0] if state else None) else WRONG
-        case "set", "add":
-            return sorted({*state, argument})
-        case "set", "remove":
-            return [item for item in state if item != argument]
-        case "set", "contains":
-            return state if not known or result == (argument in state) else WRONG
-        case "set", "read":
-            return state if not known or sorted(result) == state else WRONG
-        case "counter", "add":
-            return state + argument if not known or result in (None, state + argument) else WRONG
-    return state if not known or result == state else WRONG  # a read
+Behaviour = Iterator[tuple[Any, Any]]
+"""Each (next state, result) that an operation may have. The first one is the usual one."""
 
 
-FIRST: dict[str, Any] = {"lock": "free", "queue": [], "set": [], "log": [], "counter": 0}
-KINDS = {
-    "lock": ["acquire", "release"],
-    "queue": ["enqueue", "dequeue"],
-    "set": ["add", "remove", "contains", "read"],
-    "log": ["append", "read"],
-    "counter": ["add", "read"],
+def register(state: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    if kind == "cas":
+        yield (argument[1], True) if repr(state) == repr(argument[0]) else (state, False)
+    else:
+        yield (state, state) if kind == "read" else (argument, None)
+
+
+def key_value(state: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    yield (state, state) if kind == "get" else (argument if kind == "put" else (state or "") + argument, None)
+
+
+def lock(holder: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    if kind == "acquire" and holder is None:
+        yield client, True
+    if kind == "release" and holder == client:
+        yield None, True
+    yield holder, False
+
+
+def queue(items: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    match kind:
+        case "enqueue":
+            yield from (([*items, argument], None), (items, False))
+        case "dequeue":
+            yield items[1:], items[0] if items else None
+        case "drain":
+            yield [], items
+        case "one step of a drain":
+            yield items[1:], items[:1]
+
+
+def a_set(items: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    match kind:
+        case "add":
+            yield sorted({*items, argument}), None
+        case "remove":
+            yield [item for item in items if item != argument], None
+        case "contains":
+            yield items, argument in items
+        case "read":
+            yield from ((items, items), (items, items[::-1]))
+
+
+def log(state: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    first_index, items = state
+    if kind == "read":
+        yield state, items
+    else:
+        longer = (first_index, [*items, argument])
+        yield from ((longer, first_index + len(items)), (longer, None), (longer, True), (state, False))
+
+
+def counter(total: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    if kind == "read":
+        yield total, total
+    else:
+        after = total + argument
+        yield from ((after, after), (after, None), (after, True), (total, False))
+
+
+def stored_object(state: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    """Clients see only multiples of 10 as versions, which leaves room for the versions that none of them learns."""
+    value, version, highest = state
+    if kind == "get":
+        yield from [(state, [value, version])] * (version % 10 == 0) + [(state, [value, None])]
+        return
+    for new in (*range(highest // 10 * 10 + 10, 140, 10), highest + 1):
+        after = (argument, new, new) if kind == "set" else (None, 0, new)
+        yield from [(after, new)] * (new % 10 == 0) + [(after, None)]
+
+
+def roster(names: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    if kind == "join":
+        yield names if argument in names else [*names, argument], None
+    else:
+        yield (names[1:], None) if kind == "serve" else (names, names)
+
+
+class Roster:
+    """A user's model whose state is the order of a dictionary."""
+
+    initial: Any = {}  # noqa: RUF012
+    reads = ("list",)
+
+    def step(self, state: Any, operation: Any) -> Any:
+        if operation.kind == "join":
+            state[operation.argument] = True
+        elif operation.kind == "serve":
+            state.pop(next(iter(state), None), None)
+        elif operation.known and operation.result != list(state):
+            return REFUSED
+        return state
+
+
+def stack(items: Any, client: str, kind: str, argument: Any) -> Behaviour:
+    yield ([*items, argument], None) if kind == "push" else (items[:-1], items[-1] if items else None)
+
+
+class Stack:
+    """A user's model that tells 1 from True, and modifies an object within a tuple."""
+
+    @dataclass(slots=True)
+    class Items:
+        values: deque[Any]
+
+    initial = (Items(deque()),)
+
+    def step(self, state: Any, operation: Any) -> Any:
+        values = state[0].values
+        if operation.kind == "push":
+            values.append(operation.argument)
+            return state
+        top = values.pop() if values else None
+        return REFUSED if operation.known and repr(top) != repr(operation.result) else state
+
+
+@dataclass(frozen=True)
+class Reference:
+    """A plain description of an object: its behaviour, its possible first states, and the arguments of each kind."""
+
+    model: Any
+    behaviour: Callable[[Any, str, str, Any], Behaviour]
+    starts: list[Any]
+    arguments: dict[str, list[Any]]
+    refusable: tuple[str, ...] = ()
+
+
+NO = [None]
+REFERENCES = {
+    "register": Reference(
+        "register", register, [None, 0, False], {"read": NO, "write": [0, 1, True], "cas": [[0, 1], [1, 2], [None, 0]]}
+    ),
+    "key_value": Reference("key_value", key_value, ["", None], {"get": NO, "put": ["", "a"], "append": ["a", "b"]}),
+    "lock": Reference("lock", lock, NO, {"acquire": NO, "release": NO}, ("acquire", "release")),
+    "queue": Reference("queue", queue, [[]], {"enqueue": [None, 1, 2], "dequeue": NO}, ("enqueue",)),
+    "drained queue": Reference(
+        "queue", queue, [[2, 1]], {"enqueue": [None, 1, 3], "dequeue": NO, "drain": NO}, ("enqueue",)
+    ),
+    "set": Reference("set", a_set, [[]], {"add": [1, 2], "remove": [1, 2], "contains": [1, 2], "read": NO}),
+    "log": Reference("log", log, [(0, []), (1, [])], {"append": [1, 2], "read": NO}, ("append",)),
+    "counter": Reference("counter", counter, [0], {"add": [1, 2, -1], "read": NO}, ("add",)),
+    "object": Reference("object", stored_object, [(None, 0, 0)], {"set": [1, 2], "delete": NO, "get": NO}),
+    "roster": Reference(Roster, roster, [[]], {"join": ["a", "b", "c"], "serve": NO, "list": NO}),
+    "stack": Reference(Stack, stack, [[]], {"push": [1, True, 1.0], "pop": NO}),
 }
 
 
-def results(model: str, state: Any, kind: str, argument: Any) -> list[Any]:
-    """What an operation may answer in a state."""
-    possible = [None, False, 0, 1, 2, 3, 4, state]
-    if model == "set" and kind == "contains":
-        possible = [False, True]
-    elif kind == "read":
-        possible = [state]
-    elif model == "queue" and kind == "dequeue":
-        possible = [state[0] if state else None]
-    elif model in ("lock", "queue", "set"):
-        possible = [None] if model == "set" else [None, False]
-    elif model == "log":
-        possible = [None, False, len(state)]
-    elif model == "counter":
-        possible = [None, False, state + argument]
-    return [one for one in possible if after(model, state, kind, argument, one) is not WRONG]
+def random_history(rng: Random, reference: Reference) -> History:
+    """Record an object that sometimes acts on an earlier state, or on the state of the other key."""
+    history = History(reference.model if isinstance(reference.model, str) else "own")
+    keys, start = rng.choice(["x", "x", "xy"] if reference.model != "log" else ["x"]), rng.choice(reference.starts)
+    states, past, running, results = dict.fromkeys(keys, start), [*reference.starts], {}, {}
+    for number, event in schedule(rng, rng.randint(3, 7)):
+        if event == "invoke":
+            kind = rng.choice(list(reference.arguments))
+            argument = rng.choice(reference.arguments[kind])
+            running[number] = history.invoke(rng.choice("ab"), kind, rng.choice(keys), argument)
+        operation = running[number]
+        if event == "effect":
+            state = rng.choice(past) if rng.random() < 0.6 else states[operation.key]
+            options = list(reference.behaviour(state, str(operation.process), operation.kind, operation.argument))
+            states[operation.key], results[number] = options[0] if rng.random() < 0.7 else rng.choice(options[:4])
+            past.append(states[operation.key])
+        elif event == "ok":
+            history.ok(operation, results[number])
+        elif event != "invoke":
+            getattr(history, event)(operation)
+    return history
 
 
-@st.composite
-def histories(draw: st.DrawFn, model: str) -> History:
-    """An atomic object; one result may have been exchanged for that of another operation."""
-    count = draw(st.integers(1, 5))
-    kinds = [draw(st.sampled_from(KINDS[model])) for _ in range(count)]
-    values = st.sampled_from([None, 1, 2] if model == "queue" else [1, 2])
-    arguments = [draw(values) if kind in ("enqueue", "append", "add", "remove", "contains") else None for kind in kinds]
-    fates = [draw(st.sampled_from(["ok", "ok", "ok", "late", "never", "fail"])) for _ in range(count)]
-    made, running, told, moments, state = History(model), {}, {}, [0] * count, FIRST[model]
-    for number in draw(st.permutations([number for number in range(count) for _ in range(3)])):
-        moment, fate, kind, argument = moments[number], fates[number], kinds[number], arguments[number]
-        moments[number] += 1
-        if moment == 0:
-            running[number] = made.invoke(number, kind, "x", argument)
-        elif (moment == 1 and fate == "ok") or (moment == 2 and fate == "late"):
-            possible = results(model, state, kind, argument)
-            if possible:  # else a lock that is held does not answer
-                told[number] = draw(st.sampled_from(possible))
-                state = after(model, state, kind, argument, told[number])
-        elif moment == 2 and fate == "ok" and number in told:
-            made.ok(running[number], told[number])
-        elif moment == 1:
-            (made.fail if fate == "fail" else made.info)(running[number])
-    known = [operation for operation in made if operation.known]
-    if known and draw(st.sampled_from([True, True, False])):
-        changed = draw(st.sampled_from(known))
-        changed.result = draw(st.sampled_from(range(4) if type(changed.result) is int else ANSWERS[changed.kind]))
-    return made
+UNKNOWN = "any result"
 
 
-ANSWERS: dict[str, list[Any]] = {
-    "acquire": [None],
-    "release": [None],
-    "enqueue": [None, False],
-    "dequeue": [None, 1, 2],
-    "append": [None, 0, 1, 2],
-    "add": [None, 1, 2, 3],
-    "remove": [None],
-    "contains": [False, True],
-    "read": [[], [1], [2], [1, 2], [2, 1]],
-}
-"""What an operation might be made to answer."""
+def span_of(operation: Operation, items_max: int) -> Span:
+    known = operation.outcome is Outcome.OK
+    steps = [(operation.kind, repr(operation.result) if known else UNKNOWN)]
+    if operation.kind == "drain":
+        taken = [*(repr([item]) for item in operation.result), "[]"] if known else [UNKNOWN] * items_max
+        steps = [("one step of a drain", result) for result in taken]
+    return Span(operation.invoked, operation.returned if known else None, tuple((operation, *step) for step in steps))
 
 
-def explained(model: str, operations: Sequence[Operation]) -> bool:
-    """Whether some order of the operations explains every result."""
-    known = [o for o in operations if o.known]
-    unknown = [o for o in operations if o.outcome is Outcome.INFO]
-    chosen = (more for count in range(len(unknown) + 1) for more in combinations(unknown, count))
-    orders = [order for more in chosen for order in permutations([*known, *more])]
-    # The first index of a log may be 0 or 1.
-    return any(explains(model, order, first) for order in orders for first in ((0, 1) if model == "log" else (0,)))
+def expected_outcome(history: History, reference: Reference) -> str:
+    def successors(state: Any, step: Any) -> list[Any]:
+        operation, kind, wanted = step
+        options = reference.behaviour(state, operation.process, kind, operation.argument)
+        return list({repr(after): after for after, result in options if wanted in (UNKNOWN, repr(result))}.values())
+
+    items_max = 2 + sum(o.kind == "enqueue" for o in history)
+    by_key = [
+        [span_of(o, items_max) for o in history if o.key == key and o.outcome is not Outcome.FAIL] for key in "xy"
+    ]
+    completed = [o for o in history if o.outcome is Outcome.OK]
+    starts = reference.starts
+    if reference.model == "register":  # it starts with another empty value than None only if a client saw that value
+        observations = [o for o in completed if o.kind == "read" or o.result is True]
+        seen = {repr(o.argument[0] if o.kind == "cas" else o.result) for o in observations}
+        starts = [start for start in starts if start is None or repr(start) in seen]
+    if not any(all(has_order(spans, start, successors) for spans in by_key) for start in starts):
+        return "violated"
+    return "inconclusive" if all(o.result is False and o.kind in reference.refusable for o in completed) else "holds"
 
 
-def explains(model: str, order: Sequence[Operation], first: int) -> bool:
-    state = FIRST[model]
-    for place, o in enumerate(order):
-        if any(other.known and (other.returned or 0) < o.invoked for other in order[place + 1 :]):
-            return False
-        result = o.result - first if type(o.result) is int else o.result
-        state = after(model, state, o.kind, o.argument, result, known=o.known)
-        if state is WRONG:
-            return False
-    return True
+@case_counts
+@pytest.mark.parametrize("name", list(REFERENCES))
+def test_agrees_with_every_order(name: str, cases: int) -> None:
+    reference = REFERENCES[name]
+    options: dict[str, Any] = {"initial": reference.starts[0]} if name == "drained queue" else {}
+
+    def outcomes(rng: Random) -> tuple[str, str]:
+        history = random_history(rng, reference)
+        return gs.check(history, reference.model, **options).outcome, expected_outcome(history, reference)
+
+    compare(cases, outcomes)
 
 
-@pytest.mark.parametrize("model", list(FIRST))
-@settings(deadline=None, max_examples=150, suppress_health_check=[HealthCheck.too_slow])
-@given(data=st.data())
-def test_agrees_with_every_order(model: str, data: st.DataObject) -> None:
-    made = data.draw(histories(model))
-    result = check_linearizable(made)
-    event(f"{model}: {result.verdict.value}")
-    assert (result.verdict is Verdict.LINEARIZABLE) == explained(model, list(made)), result.text()
+class TryLock:
+    """A lock that any client's "leave" frees."""
+
+    taken = False
+
+    def on_request(self, request: Any) -> bool:
+        if request.kind == "status":
+            return self.taken
+        was, self.taken = self.taken, request.kind == "enter"
+        return was != self.taken
+
+
+def test_only_the_holder_releases_a_lock() -> None:
+    stolen = [(0, 1, "a", "enter", [], True), (2, 3, "b", "enter", [], False), (4, 5, "b", "leave", [], True)]
+    assert gs.check(requests(*stolen), "lock").sentence == "b released the lock that a had acquired"
+    assert gs.check(requests(*stolen, (6, 7, "c", "enter", [], True)), "lock").sentence == "a and c are both inside"
+
+
+def test_the_search_knows_the_holder_among_clients_of_one_node() -> None:
+    result = gs.explore(TryLock, 1, ask={"n1": ["enter"], "n1/2": ["leave"]}, check="lock")
+    assert result.found == "n1/2 released the lock that n1 had acquired"
+
+
+@pytest.mark.parametrize(("clients", "outcome"), [((None, None), "holds"), (("n1", "n1/2"), "violated")])
+def test_an_automatic_name_does_not_identify_the_holder(clients: Any, outcome: str) -> None:
+    with gs.simulate(1, protocol=TryLock) as cluster:
+
+        async def overlap() -> None:
+            await asyncio.gather(cluster.ask("n1", "status", client=clients[0]), entering())
+
+        async def entering() -> None:
+            assert await cluster.ask("n1", "enter", client=clients[1])
+
+        cluster.run(overlap())
+        assert cluster.ask_sync("n1", "leave", client=clients[0])
+    assert [operation.process for operation in cluster.history] == ["n1", "n1/2", "n1"]
+    assert gs.check(cluster, "lock", kinds={"status": None}).outcome == outcome
+    assert gs.check(History.load(cluster.history.dump()), "lock", kinds={"status": None}).outcome == outcome

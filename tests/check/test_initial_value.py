@@ -89,7 +89,8 @@ def test_other_objects_can_begin_with_something() -> None:
     assert gs.check(requests((0, 1, "a", "read", [], [4, 5])), "log", initial=[4, 5])
     assert gs.check(requests((0, 1, "a", "contains", [4], True)), "set", initial=[4])
     assert gs.check(requests((0, 1, "a", "add", [1], 8)), "counter", initial=7)
-    assert gs.check(requests((0, 1, "a", "release", [], None)), "lock", initial="b")
+    assert gs.check(requests((0, 1, "b", "release", [], None)), "lock", initial="b")
+    assert not gs.check(requests((0, 1, "a", "release", [], None)), "lock", initial="b")
     assert gs.check(requests((0, 1, "a", "get", ["k"], None)), "key_value")
     for model, wrong in (("queue", 4), ("counter", "4")):
         with pytest.raises(BadRequest, match=f"a {model} begins with"):

@@ -7,7 +7,7 @@ determine the model::
     :read :write :cas                a register, initially nil; the value is [KEY VALUE] if keys are independent
     :get :put :append  with :key     a string per key, initially empty
     :acquire :release                a lock
-    :enqueue :dequeue                a queue
+    :enqueue :dequeue :drain         a queue
     :add :read                       a set (reads are collections) or a counter (reads are numbers)
     :txn, or no :f                   transactions: [[:append K V] [:r K [V ...]]], or [[:w K V] [:r K V]]
 
@@ -37,14 +37,14 @@ _FIELDS: Final = ("process", "type", "f", "key", "value")
 _FAMILIES: Final[dict[str, tuple[str, ...]]] = {
     "key_value": ("get", "put", "append"),
     "lock": ("acquire", "release", "lock", "unlock"),
-    "queue": ("enqueue", "dequeue"),
+    "queue": ("enqueue", "dequeue", "drain"),
     "set": ("add", "read"),
     "register": ("read", "write", "cas"),
     "transactions": ("txn",),
 }
 """The operation names of each model. A history gets the first candidate model that has all its operations."""
 
-_READS: Final = frozenset({"read", "get", "dequeue"})
+_READS: Final = frozenset({"read", "get", "dequeue", "drain"})
 
 
 def read_maps(text: str, name: str) -> list[HistoryLine]:
@@ -205,6 +205,8 @@ def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[s
     first = entries[0].f
     family = next((_FAMILIES[m] for m in models if first in _FAMILIES[m]), ())
     odd = next((entry for entry in entries if entry.f not in family), entries[0])
+    if family and f":{first}" not in expected:
+        expected = f"one of the operations {' '.join(f':{kind}' for kind in family)}, because the first is :{first}"
     raise line_error(name, odd.line, expected, odd.text)
 
 
@@ -252,6 +254,8 @@ def _misfit(entry: HistoryLine, model: str) -> str:
         return MAP_LINE
     if kind == "cas" and entry.type in ("invoke", "ok") and not (isinstance(value, list) and len(value) == 2):
         return LOG_LINE
+    if kind == "drain" and entry.type == "ok" and not isinstance(value, list):
+        return "the list of the values that the drain has dequeued"
     if entry.type == "invoke" and value is None and kind in ("put", "append", "add"):
         return f"a value for the {kind}"
     return ""

@@ -126,7 +126,9 @@ class Problem:
 
         Raises :class:`BadRequest` for an operation that the model lacks.
         """
-        model = model.fitted(operations) if isinstance(model, BuiltinModel) else model
+        if isinstance(model, BuiltinModel):
+            model = fitted = model.fitted(operations)
+            operations = fitted.expanded(operations)
         items: list[Item] = []
         unknown: list[Operation] = []
         for operation in operations:

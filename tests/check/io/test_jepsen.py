@@ -146,15 +146,20 @@ def test_transactions_over_registers() -> None:
 def test_locks_queues_sets_and_counters() -> None:
     def run(*operations: str) -> str:
         lines = []
-        for number, operation in enumerate(operations):
+        for place, operation in enumerate(operations):
+            number = place // 2
             kind, _, value = operation.partition(" ")
-            asked = "nil" if kind in (":read", ":dequeue") else value or "nil"
+            asked = "nil" if kind in (":read", ":dequeue", ":drain") else value or "nil"
             lines.append(f"{{:process {number}, :type :invoke, :f {kind}, :value {asked}}}")
             lines.append(f"{{:process {number}, :type :ok, :f {kind}, :value {value or 'nil'}}}")
         return verdict("\n".join(lines))
 
     assert run(":acquire", ":release", ":acquire") == "linearizable"
     assert run(":acquire", ":acquire") == "not"
+    assert run(":acquire", ":release", ":acquire", ":release") == "linearizable"
+    assert run(":enqueue 1", ":enqueue 2", ":drain [1 2]", ":drain []") == "linearizable"
+    for drained in ("[2 1]", "[1]", "[1 2 2]"):
+        assert run(":enqueue 1", ":enqueue 2", f":drain {drained}") == "not"
     assert run(":enqueue 1", ":enqueue 2", ":dequeue 1", ":dequeue 2", ":dequeue") == "linearizable"
     assert run(":enqueue 1", ":enqueue 2", ":dequeue 2") == "not"
     assert run(":add 1", ":add 2", ":read #{2 1}") == "linearizable"
@@ -179,8 +184,15 @@ def test_locks_queues_sets_and_counters() -> None:
         ('{"process": 0, "type": "invoke", "f": "write", "valu": 3}', 1, "'valu' is unknown"),
         ('{"gostore_history": 1, "model": "register"}\n'
          '{"type": "invoke", "id": 0, "process": 1, "kind": "write", "value": 3}', 2, "'value' is unknown"),
-        (appends("[:append :x 1]", "[:append :x 1]"), 2, "appended to a key once"),
-        (appends("[:append :x 1]", "[:w :x 2]"), 1, "either appends to lists or writes"),
+        (appends("[:append :x 1]", "[:append :x 1]"), 3, "appended to a key once; line 1 appends"),
+        (appends("[:r :x nil]", "[:append :x 1] [:append :x 1]"), 3, "appended to a key once"),
+        (appends("[:append :x 1]", "[:r :x nil] => [:r :x 1]"), 4, "a list or nil as the value of a read"),
+        pytest.param("#a " * 5_000 + "{}", 1, "nested tags", id="tags"),
+        pytest.param("#_ " * 5_000 + "{}", 1, "nested tags", id="discards"),
+        ("{:process 0, :type :invoke, :f :enqueue, :value 1}\n{:process 1, :type :invoke, :f :peek}", 2,
+         ":enqueue :dequeue :drain"),
+        ("{:process 0, :type :invoke, :f :drain}\n{:process 0, :type :ok, :f :drain, :value 3}", 2, "the list of"),
+        (appends("[:append :x 1]", "[:w :x 2]"), 3, "either appends to lists or writes"),
         (appends("[:pop :x 1]"), 1, "a transaction [[:append KEY VALUE]"),
     ],
 )  # fmt: skip

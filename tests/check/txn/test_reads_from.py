@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import random
-from itertools import combinations, permutations
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, event, given, settings
-from hypothesis import strategies as st
 
-from gostore.check import History, Operation, Outcome, judge, read_history
+from gostore.check import History, Operation, Outcome, check, judge, read_history
 from gostore.check.txn.register_checker import check_registers
+from tests.support.brute_force import Span, case_counts, compare, has_order, schedule
 
 Steps = list[list[Any]]
 
@@ -136,70 +134,62 @@ def test_out_of_steps_is_unknown() -> None:
 # every order of small histories
 
 
-@st.composite
-def small(draw: st.DrawFn) -> History:
-    """Few transactions; some read an old value. Mostly every value is written once."""
-    count = draw(st.integers(2, 5))
-    keys = "xy"[: draw(st.integers(1, 2))]
-    repeated = draw(st.sampled_from([False, False, False, True]))
-    step = st.tuples(st.sampled_from(["read", "write"]), st.sampled_from(keys))
-    plans: list[Steps] = []
-    for number in range(count):
-        chosen = draw(st.lists(step, min_size=1, max_size=4))
-        plans.append([
-            [kind, key, None if kind == "read" else draw(st.integers(0, 2)) if repeated else 10 * number + place + 1]
-            for place, (kind, key) in enumerate(chosen)
-        ])  # fmt: skip
-    fates = [draw(st.sampled_from(["ok", "ok", "ok", "ok", "late", "never", "fail"])) for _ in range(count)]
-    made, running, results, moments = History("registers"), {}, {}, [0] * count
-    past: dict[str, list[Any]] = {key: [None] for key in keys}
-    for number in draw(st.permutations([number for number in range(count) for _ in range(3)])):
-        moment, fate = moments[number], fates[number]
-        moments[number] += 1
-        if moment == 0:
-            running[number] = made.invoke(number, "txn", None, plans[number])
-        elif (moment == 1 and fate == "ok") or (moment == 2 and fate == "late"):
-            own: dict[str, Any] = {}
+def small(rng: random.Random) -> History:
+    """Few transactions; some read an old, aborted or intermediate value. Mostly every value is written once."""
+    keys, repeated = rng.choice(["x", "xy"]), rng.random() < 0.25
+    made, running, results = History("registers"), {}, {}
+    held: dict[str, Any] = {}
+    written: dict[str, list[Any]] = {key: [None] for key in keys}
+    for number, event in schedule(rng, rng.randint(2, 6)):
+        if event == "invoke":
+            plan: Steps = [[rng.choice(["read", "write"]), rng.choice(keys), None] for _ in range(rng.randint(1, 4))]
+            for place, step in enumerate(plan):
+                if step[0] == "write":
+                    step[2] = rng.randint(0, 2) if repeated else 10 * number + place + 1
+                    written[step[1]].append(step[2])
+            running[number] = made.invoke(number, "txn", None, plan)
+        elif event == "effect":
             results[number] = []
-            for kind, key, value in plans[number]:
+            for kind, key, value in running[number].argument:
                 if kind == "write":
-                    own[key] = value
-                old = draw(st.sampled_from([-1, -1, -2, 0])) if len(past[key]) > 1 else -1
-                results[number].append([kind, key, own[key] if key in own else past[key][old]])
-            for key, value in own.items():
-                past[key].append(value)
-        elif moment == 2 and fate == "ok":
+                    held[key] = value
+                wrong = kind == "read" and rng.random() < 0.2
+                results[number].append([kind, key, rng.choice(written[key]) if wrong else held.get(key)])
+        elif event == "ok":
             made.ok(running[number], results[number])
-        elif moment == 1:
-            (made.fail if fate == "fail" else made.info)(running[number])
+        else:
+            getattr(made, event)(running[number])
     return made
 
 
-def serializable(made: History, *, strict: bool) -> bool:
-    """Whether some order of the transactions explains every read."""
-    known = [o for o in made if o.outcome is Outcome.OK]
-    unknown = [o for o in made if o.outcome is Outcome.INFO]
-    chosen = (more for count in range(len(unknown) + 1) for more in combinations(unknown, count))
-    return any(explains(order, strict=strict) for more in chosen for order in permutations([*known, *more]))
+def run_transaction(held: dict[str, Any], operation: Operation) -> list[dict[str, Any]]:
+    known = operation.outcome is Outcome.OK
+    for kind, key, value in operation.result if known else operation.argument:
+        if kind == "write":
+            held = held | {key: value}
+        elif known and held.get(key) != value:
+            return []
+    return [held]
 
 
-def explains(order: tuple[Operation, ...], *, strict: bool) -> bool:
-    held: dict[str, Any] = {}
-    for place, operation in enumerate(order):
-        if strict and any(o.known and (o.returned or 0) < operation.invoked for o in order[place + 1 :]):
-            return False
-        for kind, key, value in operation.result if operation.known else operation.argument:
-            if kind == "write":
-                held[key] = value
-            elif operation.known and held.get(key) != value:
-                return False
-    return True
-
-
+@case_counts
 @pytest.mark.parametrize("strict", [False, True])
-@settings(deadline=None, max_examples=150, suppress_health_check=[HealthCheck.too_slow])
-@given(made=small())
-def test_agrees_with_every_order(strict: bool, made: History) -> None:
-    result = check_registers(made, strict=strict, initial=None)
-    event(",".join(sorted({anomaly.name for anomaly in result.anomalies})) or result.verdict.value)
-    assert result.fine == serializable(made, strict=strict), result.text()
+def test_agrees_with_every_order(strict: bool, cases: int) -> None:
+    def outcomes(rng: random.Random) -> tuple[str, str]:
+        made = small(rng)
+        possible = [o for o in made if o.outcome is not Outcome.FAIL]
+        spans = [Span(o.invoked, o.returned if o.outcome is Outcome.OK else None, (o,)) for o in possible]
+        expected = "holds" if has_order(spans, {}, run_transaction, real_time=strict) else "violated"
+        completed = any(span.end is not None for span in spans)
+        return check(made, strict=strict, initial=None).outcome, expected if completed else "inconclusive"
+
+    compare(cases, outcomes)
+
+
+def test_a_history_of_reads_is_about_registers_if_they_return_no_lists() -> None:
+    def reads(*values: int) -> History:
+        return read_history([f"{{:type :ok, :f :txn, :value [[:r 1 {value}]]}}" for value in values])
+
+    assert check(reads(5), initial=5)
+    assert check(reads(0, 0))
+    assert "garbage read" in check(reads(5)).details
