@@ -22,8 +22,8 @@ from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import PlannedRequest
-from gostore.explore.model.transitions import Event
-from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.model.transitions import Outcome
+from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import text_of as content_text
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 
 PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
-_START: Final = Event("start")
 _ARGUMENT_OF: Final = {"always": "always", "check": "check", "waits": "check"}
 """Maps a kind of violation to the argument that gives the violated property."""
 
@@ -165,7 +164,7 @@ class Walk:
         messages], and a timer becomes its index among the node's pending timers.
         """
         what = step.what
-        if step.kind in ("message", "double"):
+        if step.kind in ("message", "double", "lose"):
             sender = self.rules.nodes.messages[what].sender
             indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
             undelivered = [index for index in indexes if (sender, index) not in self._arrived]
@@ -182,12 +181,14 @@ class Walk:
         """
         kind, node, what, cut = told
         try:
-            if kind in ("message", "double"):
+            if kind in ("message", "double", "lose"):
                 sender, index = what
                 self._arrived.add((sender, index))
                 what = self.sent[sender][index]
             elif kind == "timer":
                 what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
+            elif kind == "start":
+                what = tuple(map(tuple, what))
             return Step(kind, node, what, cut)
         except (IndexError, TypeError, ValueError):
             raise BadRequest(
@@ -198,11 +199,10 @@ class Walk:
         """Execute ``step``. Raises :class:`~gostore.explore.model.global_state.ViolationFound` if it causes a
         violation.
         """
-        outcome = self.rules.outcome(self.world, step)
-        shown = outcome.cuts[step.cut - 1] if step.cut else outcome
-        self.sent[step.node] += shown.sent
-        if step.cut:
-            self.sent[step.node] += self.rules.nodes.after(shown.state, _START).sent
+        if step.kind == "start":  # the step replaces the start that the initial state assumes
+            self.sent[step.node] = []
+        for outcome in self.rules.effects(self.world, step):
+            self.sent[step.node] += outcome.sent
         self.world = self.rules.after(self.world, step)
 
     def along(self, steps: Iterable[Step]) -> Iterator[Step]:
@@ -259,13 +259,13 @@ def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Inva
     """
     world = rules.first()
     for index, step in enumerate(steps):
-        if step not in set(rules.steps(world)):
+        if step not in (rules.start_cuts(steps[:index]) if step.kind == "start" else rules.steps(world)):
             return None
         try:
             world = rules.after(world, step)
         except ViolationFound as error:
             return steps[: index + 1] if error.kind == failure.kind else None
-        if failure.kind == "always" and always is not None and evaluate_invariant(always, rules.apps(world.nodes)):
+        if failure.kind == "always" and always is not None and violation_in(rules, always, world.nodes):
             return steps[: index + 1]
     return steps if failure.kind == "waits" and rules.is_stuck(world) else None
 
@@ -297,7 +297,18 @@ def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
             text += f"({', '.join(map(repr, ask.args))})" if ask.args else ""
         case "crash":
             text = f"{name} loses its power"
+        case "start":
+            text = f"{name} starts"
         case _:
             running = rules.nodes.states[world.nodes[step.node]].app >= 0
             text = f"{name} loses its power and starts again" if running else f"{name} starts again"
-    return text + (", but loses its power before this is saved, and starts again" if step.cut else "")
+    return text + cut_text(rules.outcome(world, step), step.cut)
+
+
+def cut_text(outcome: Outcome, cut: int) -> str:
+    """Return the clause that describes the crash ``cut`` during a step with this outcome, or "" if there is none."""
+    if not cut:
+        return ""
+    is_saved = outcome.cuts[abs(cut) - 1].withheld
+    moment = "when this is saved, before it can act on it" if is_saved else "before this is saved"
+    return f", but loses its power {moment}{', and starts again' if cut > 0 else ''}"

@@ -134,7 +134,7 @@ class SearchCoverage:
         nodes = self._rules.nodes
         for state, outcome in self._peeks:
             if outcome.failed is not None:
-                failure = self._rules._explain(nodes.states[state].node, outcome.failed).partition("\n")[0]
+                failure = self._rules.explain(nodes.states[state].node, outcome.failed).partition("\n")[0]
                 return f"peek={self._config.peek!r} raises an exception ({failure})"
         return ""
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -23,6 +24,7 @@ from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
+from gostore.explore.search.deadlock import exact_search, find_livelock
 from gostore.explore.search.duplicate_independence import is_duplicate_independent
 from gostore.explore.search.duplicating_network import DuplicatingSearch
 from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
@@ -56,7 +58,7 @@ SHORTER_MAX: Final = 4
 """The search for a shorter counterexample may visit this many times as many states as the original search."""
 
 STUCK_WORLDS_MAX: Final = 60_000
-"""The maximum number of states searched for requests that wait for ever, once no other violation was found."""
+"""The number of states that the search for deadlocks may visit even if less than that is left of ``worlds_max``."""
 
 CALLBACKS_EACH: Final = 10
 """The number of callback executions allowed per state of ``worlds_max``. Typical searches need one or two.
@@ -129,6 +131,13 @@ class _SearchSession:
     """The reason why the search stopped before it was complete, or ""."""
     repeats: bool = True
     """Whether duplicated messages may change the protocol's behaviour."""
+    deadlocks_open: str = ""
+    """The reason why a deadlock could not be excluded, or ""."""
+    _exact: ExactlyOnceSearch | None = None
+    """The search for safety violations that visits every state without duplicates, if there is one."""
+    _memory: int = 0
+    """The bytes that the process used before the search."""
+    _line: StatusLine = field(default_factory=StatusLine)
     _looked_s: float = 0.0
     _look_worlds: int = 1
 
@@ -139,29 +148,37 @@ class _SearchSession:
         raises :class:`~gostore.explore.model.object_states.HiddenStateFound`, the caller tracks more state and calls it
         again.
         """
-        self.worlds, self.stopped, self.repeats = 0, "", True
-        memory = data_bytes() or 0
+        self.worlds, self.stopped, self.repeats, self.deadlocks_open = 0, "", True, ""
+        self._memory = data_bytes() or 0
         ended: AnySearch | None = None
-        line = StatusLine()
         try:
             for kind in KINDS:
                 if ended is not None and self._is_the_same(ended.rules, kind):
                     continue
-                self.searches = self._begin(kind)
-                ended = self._advance(line, memory)
+                self.worlds, self.searches = self._searched() if ended else 0, self._begin(kind)
+                ended = self._advance()
                 if ended is None:
-                    return self._report().unfinished(self.stopped)
+                    return self._unfinished()
                 if ended.failure is not None:
                     return self._failure(ended, ended.failure)
-                if (stuck := self._stuck()) is not None:
-                    return stuck
-                self.worlds = self._searched()
+                if ended.rules.clients.judge.judges_end and (deadlock := self._deadlock(ended)) is not None:
+                    return self._failure(*deadlock)
+                if self.stopped:
+                    return self._unfinished()
                 if not ended.rules.nodes.answers.used:
                     break
         finally:
-            line.clear()
+            self._line.clear()
         assert ended is not None, "there is a first kind of answers"
+        if self.deadlocks_open:
+            return self._report().unfinished(self.deadlocks_open)
         return self._report().complete(ended.rules, repeats=self.repeats)
+
+    def _unfinished(self) -> Exploration:
+        """Build the result of a search that was stopped. A deadlock that it has met on its way is a violation."""
+        if self._exact is not None and self._exact.waits is not None:
+            return self._failure(self._exact, self._exact.waits)
+        return self._report().unfinished(self.stopped)
 
     def _is_the_same(self, rules: Rules, answers: str) -> bool:
         """Return whether the nodes would behave as in the completed search of ``rules`` with other random numbers.
@@ -176,63 +193,87 @@ class _SearchSession:
     def _begin(self, answers: str) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
         config, always = self.config, self.always
+        rules = config.rules("fifo" if config.channels == "fifo" else "growing", self.budget, answers)
+        rules.rescue.end_s, self._exact = self.end_s, None
         if config.channels == "fifo":
-            return [ReferenceSearch(config.rules("fifo", self.budget, answers), always)]
-        growing = DuplicatingSearch(config.rules("growing", self.budget, answers), always)
-        # Without crashes, every request must get a reply as long as no message is lost.
-        looks_for_stuck = config.check is not None and not self.budget.crashes
-        once = (ExactlyOnceSearch if looks_for_stuck else Search)(growing.rules.again("once", self.budget), always)
+            return [ReferenceSearch(rules, always)]
+        growing = DuplicatingSearch(rules, always)
+        # Without crashes, one search without subsumption finds both safety violations and deadlocks.
+        if config.check is not None and not self.budget.crashes:
+            self._exact = ExactlyOnceSearch(rules.again("once", self.budget), always)
+        once = self._exact or Search(rules.again("once", self.budget), always)
         # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
         repeats = self.budget.timers and any(state.timers for state in growing.rules.nodes.states)
         return [growing, once] if repeats else [once, growing]
 
-    def _stuck(self) -> Exploration | None:
-        """Look for a request that waits for ever, and return the counterexample or None.
+    def _deadlock(self, ended: AnySearch) -> tuple[AnySearch, Failure] | None:
+        """Look for a request that waits for ever, after the search ``ended`` has found no safety violation.
 
-        Duplicates could mask such a deadlock, so this uses the network model without duplicates.
+        Return the counterexample with its search. Otherwise, set :attr:`stopped` or :attr:`deadlocks_open` unless all
+        deadlocks are excluded.
         """
-        most = min(STUCK_WORLDS_MAX, self.worlds_max)
-        for search in self.searches:
-            if isinstance(search, ExactlyOnceSearch):
-                while search.waits is None and not search.complete and search.worlds < most and not self._is_late():
-                    search.advance(self._look_worlds)
-                if (failure := search.failure or search.waits) is not None:
-                    return self._failure(search, failure)
+        with self._within_limits():
+            search = ended if isinstance(ended, ReferenceSearch) else exact_search(ended.rules, self._exact)
+            if search is not ended and search is not self._exact:
+                self.searches.append(search)
+            most = max(search.worlds + self.worlds_max - self._searched(), min(STUCK_WORLDS_MAX, self.worlds_max))
+            if not self._visit(search, most):
+                return None
+            if search.failure is not None:
+                return search, search.failure
+            if not search.complete:
+                self.deadlocks_open = f"the search for requests that wait for ever needs more than {most:,} worlds"
+                return None
+            if (failure := find_livelock(search)) is not None:
+                return search, failure
+            if undecided := search.rules.rescue.undecided:
+                self.stopped = self._why_stop()
+                self.deadlocks_open = f"the nodes keep reaching new states in a possible deadlock ({undecided})"
         return None
 
-    def _advance(self, line: StatusLine, memory: int) -> AnySearch | None:
+    def _advance(self) -> AnySearch | None:
         """Advance the searches in turn, and return the first to finish, or None if a limit stops them all."""
-        nodes = self.searches[0].rules.nodes
-        nodes.callbacks_max = max(CALLBACKS_EACH * self.worlds_max, CALLBACKS_MIN)
-        try:
+        with self._within_limits():
             for index, most in self._turns():
                 search = self.searches[index]
-                end = search.worlds + min(most, self.worlds_max - self._searched())
-                while search.worlds < end and not search.complete and search.failure is None:
-                    search.advance(min(self._look_worlds, end - search.worlds))
-                    if _lacks_memory(search, memory):
-                        raise MemoryError
-                    self.stopped = self._why_stop(memory)
-                    if self.stopped and search.failure is None and not search.complete:
-                        return None
-                    if self._searched() >= WATCHED_WORLDS and is_interactive():
-                        line.show(f"{self._searched():,} worlds so far")
+                if not self._visit(search, search.worlds + min(most, self.worlds_max - self._searched())):
+                    break
                 if search.failure is not None or (search.complete and self._is_enough(search)):
-                    self.stopped = ""
                     return search
                 if self._searched() >= self.worlds_max:
                     self.stopped = f"there are more than {self.worlds_max:,} worlds"
                     break
+        return None
+
+    def _visit(self, search: AnySearch, end: int) -> bool:
+        """Advance ``search`` until it has ``end`` states or ends. Return False if time or memory runs out first."""
+        while search.worlds < end and not search.complete and search.failure is None:
+            search.advance(min(self._look_worlds, end - search.worlds))
+            if _lacks_memory(search, self._memory):
+                raise MemoryError
+            if (stopped := self._why_stop()) and search.failure is None and not search.complete:
+                self.stopped = stopped
+                return False
+            if self._searched() >= WATCHED_WORLDS and is_interactive():
+                self._line.show(f"{self._searched():,} worlds so far")
+        return True
+
+    @contextmanager
+    def _within_limits(self) -> Iterator[None]:
+        """Limit the number of callbacks, and turn that limit, an interrupt or a lack of memory into :attr:`stopped`."""
+        nodes = self.searches[0].rules.nodes
+        nodes.callbacks_max = max(CALLBACKS_EACH * self.worlds_max, CALLBACKS_MIN)
+        try:
+            yield
         except CallbackLimitReached:
             self.stopped = f"it has called the class more than {nodes.callbacks:,} times"
         except KeyboardInterrupt:
             self.stopped = INTERRUPTED
         except MemoryError:  # memory ran out between two checks of the limits
             lift()
-            self.stopped = _too_large(_taken_bytes(memory))
+            self.stopped = _too_large(_taken_bytes(self._memory))
         finally:
             nodes.callbacks_max = float("inf")
-        return None
 
     def _turns(self) -> Iterator[tuple[int, int]]:
         """Yield the turns in which the searches of the network models alternate: (index of a search, states to visit).
@@ -251,11 +292,11 @@ class _SearchSession:
         """Return the total number of states visited so far."""
         return self.worlds + sum(search.worlds for search in self.searches)
 
-    def _why_stop(self, memory: int) -> str:
+    def _why_stop(self) -> str:
         """Return the reason to stop if the time or memory limit is exceeded, or "" if the search may continue."""
         if self._is_late():
             return "the time is over"
-        if (taken_bytes := _taken_bytes(memory)) > MEMORY_BYTES_MAX:
+        if (taken_bytes := _taken_bytes(self._memory)) > MEMORY_BYTES_MAX:
             return _too_large(taken_bytes)
         return ""
 

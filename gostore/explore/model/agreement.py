@@ -47,9 +47,6 @@ class _TolerantClients(Clients):
 class AgreementRules(Rules):
     """Transition rules that report the first conflict of deliveries only after confirming that it lasts."""
 
-    def again(self, network: str, budget: Budget) -> Rules:
-        return AgreementRules(self.nodes, self.clients, network, budget, self._peek, self._start)
-
     def first(self) -> GlobalState:
         """Return the initial state. Raises :class:`ConfigError` if it is that of a run with a lasting conflict."""
         world = self._confirmed(Rules.first)

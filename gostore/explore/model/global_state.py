@@ -13,18 +13,26 @@ There are three network models:
 * ``once``: each message arrives at most once; a duplicate uses up one of the budget's ``doubles``;
 * ``fifo``: each direction between two nodes is a queue, and only its first message can arrive. A message that reaches a
   node that is down is lost.
+
+In the first two, downtime is the same as message loss, so a node that crashes restarts within the same step. It stays
+down only to be able to crash again during a save of its ``on_start``.
+
+All nodes have started in the initial state. A crash during a save of the first ``on_start`` is a step that replaces
+that start, and can occur only at the beginning of an execution; see :meth:`Rules.start_cuts`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
-from gostore.protocol.node import Failed, Send
+from gostore.protocol.node import Deliver, Failed, Send
 from gostore.protocol.values import unpack
 from gostore.usercode.runtime.error_reports import failure_facts, line_below
 
@@ -34,14 +42,19 @@ if TYPE_CHECKING:
 PEEK: Final = -1
 """The number of the hypothetical request with which ``peek`` finds out what a node would reply. No client sends it."""
 
+_START: Final = Event("start")
+
 
 class Step(NamedTuple):
     """One transition of the global state, which happens at the node with index ``node``.
 
     ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
-    ``request``, ``crash``, or ``restart`` (which first crashes the node if it is running). ``what`` is the message
-    number, timer name or client index. If ``cut`` is not 0, the node crashes before the step's save with that number
-    (counted from 1) is on disk, and restarts.
+    ``request``, ``crash``, ``restart`` (which first crashes the node if it is running), or ``start`` (the node's first
+    start, which is a step only if it is cut). ``what`` is the message number, timer name or client index; for
+    ``start``, it holds the (node, cut) pairs of the earlier steps.
+
+    If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
+    ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
     """
 
     kind: str
@@ -98,13 +111,17 @@ class Rules:
         self._peek = peek
         self._start = start
         self.count = len(nodes.names)
+        self.rescue = RescueSearch(nodes, clients, is_fifo=network == "fifo")
 
     def again(self, network: str, budget: Budget) -> Rules:
         """Return a copy of these transition rules with another network model and fault budget.
 
         The copy shares the memoized node transitions, so callbacks that have already run need not run again.
         """
-        return Rules(self.nodes, self.clients, network, budget, self._peek, self._start)
+        rules = type(self)(self.nodes, self.clients, network, budget, self._peek, self._start)
+        if (network == "fifo") == (self.network == "fifo"):
+            rules.rescue = self.rescue
+        return rules
 
     def first(self) -> GlobalState:
         """Return the initial global state, in which all nodes have just started.
@@ -112,13 +129,40 @@ class Rules:
         If the search starts from a running simulation, return the state of that simulation instead. Raises
         :class:`ViolationFound`.
         """
+        return self._started({}) if self._start is None else self._moment(self._empty(), self._start)
+
+    def _empty(self) -> GlobalState:
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network == "fifo" else 0
-        world = GlobalState((-1,) * self.count, self.clients.first, queues, self.budget)
-        if self._start is not None:
-            return self._moment(world, self._start)
+        return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget)
+
+    def _started(self, cuts: dict[int, int]) -> GlobalState:
+        """Return the state after the first start of all nodes. ``cuts`` maps a node to the cut in its start."""
+        world = self._empty()
         for node in range(self.count):
-            world = self._apply(world, node, self.nodes.start(node))
+            world = self._finish(world, node, self.nodes.start(node), cuts.get(node, 0))
         return world
+
+    def start_cuts(self, taken: Sequence[Step]) -> Iterator[Step]:
+        """Yield the ``start`` steps that can follow the steps ``taken`` from the initial state.
+
+        They come before all other steps, in the order of the nodes. This loses no execution, because a node's crash
+        during its start commutes with the steps of the other nodes.
+        """
+        if self._start is not None or any(step.kind != "start" for step in taken):
+            return
+        earlier = tuple((step.node, step.cut) for step in taken)
+        for node in range(taken[-1].node + 1 if taken else 0, self.count):
+            for cut in self.cuts(self.nodes.start(node), self.budget.crashes - len(taken)):
+                yield Step("start", node, earlier, cut)
+
+    def openings(self) -> Iterator[tuple[Step, ...]]:
+        """Yield every non-empty sequence of ``start`` steps with which an execution can begin, shortest first."""
+        queue: deque[tuple[Step, ...]] = deque([()])
+        while queue:
+            taken = queue.popleft()
+            for step in self.start_cuts(taken):
+                queue.append((*taken, step))
+                yield queue[-1]
 
     def _moment(self, world: GlobalState, cluster: SimProtocolCluster) -> GlobalState:
         """Return the global state that corresponds to the current state of a simulated cluster."""
@@ -145,18 +189,26 @@ class Rules:
         if self._start is None or first is None:
             return [list(self.nodes.start(node).sent) for node in range(self.count)]
         sent: list[list[int]] = [[] for _ in range(self.count)]
-        under_way = chain(*first.under_way) if self.network == "fifo" else bits(first.under_way)
-        for number in under_way:
+        for number in self._numbers_in(first):
             sent[self.nodes.messages[number].sender].append(number)
         return sent
 
+    def in_flight(self, world: GlobalState) -> list[int]:
+        """Return the messages in flight, with one entry for each copy. Each FIFO channel keeps its order."""
+        return [self.nodes.original(number) for number in self._numbers_in(world)]
+
+    def _numbers_in(self, world: GlobalState) -> Iterable[int]:
+        return chain(*world.under_way) if self.network == "fifo" else bits(world.under_way)
+
     def steps(self, world: GlobalState) -> Iterator[Step]:
-        """Yield every step that is enabled in ``world``."""
+        """Yield every step that is enabled in ``world``, except those of :meth:`start_cuts`."""
         left = world.left
         for node, number in enumerate(world.nodes):
             state = self.nodes.states[number]
             if state.app < 0:
-                yield Step("restart", node)
+                yield from self._with_cuts(world, Step("restart", node))
+                if self.network == "fifo":
+                    yield from (Step("lose", node, message) for message in self._arriving(world, node))
                 continue
             for message in self._arriving(world, node):
                 yield from self._with_cuts(world, Step("message", node, message))
@@ -167,6 +219,8 @@ class Rules:
                     yield from self._with_cuts(world, Step("timer", node, state.timers[index][0]))
             if left.crashes:
                 yield Step("crash" if self.network == "fifo" else "restart", node)
+            if left.crashes > 1 and self.network != "fifo" and self.may_cut_restart(number):
+                yield Step("crash", node)
         for client in self.clients.can_ask(world.clients):
             node = self.clients.asks[client][0].node
             if self.nodes.states[world.nodes[node]].app >= 0:
@@ -175,8 +229,31 @@ class Rules:
     def _with_cuts(self, world: GlobalState, step: Step) -> Iterator[Step]:
         yield step
         if world.left.crashes:
-            for cut in range(1, len(self.outcome(world, step).cuts) + 1):
+            for cut in self.cuts(self.outcome(world, step), world.left.crashes):
                 yield step._replace(cut=cut)
+
+    def cuts(self, outcome: Outcome, crashes: int) -> Iterator[int]:
+        """Yield the values of :attr:`Step.cut` for a step with this outcome, if the budget has ``crashes`` left."""
+        for number in self.crash_points(outcome) if crashes > 0 else ():
+            if self.network != "fifo":
+                yield number
+            if self.network == "fifo" or (crashes > 1 and self.may_cut_restart(outcome.cuts[number - 1].state)):
+                yield -number
+
+    def crash_points(self, outcome: Outcome) -> list[int]:
+        """Return the numbers, from 1, of those ``cuts`` of an outcome that no other steps can imitate.
+
+        A lossy network can lose the messages that wait for a save anyway, so only a lost delivery is new there.
+        """
+        return [
+            number
+            for number, cut in enumerate(outcome.cuts, 1)
+            if not cut.withheld or self.network == "fifo" or any(isinstance(one, Deliver) for one in cut.withheld)
+        ]
+
+    def may_cut_restart(self, state: int) -> bool:
+        """Return whether a node that crashes in ``state`` saves a value when it starts again."""
+        return bool(self.nodes.after(state, _START).cuts)
 
     def _arriving(self, world: GlobalState, node: int) -> Iterator[int]:
         if self.network == "fifo":
@@ -194,7 +271,19 @@ class Rules:
         state = world.nodes[step.node]
         if step.kind in ("crash", "lose"):
             return Outcome(self.nodes.crash(state) if step.kind == "crash" else state, ())
+        if step.kind == "start":
+            return self.nodes.start(step.node)
         return self.nodes.after(state, self.event(world, step))
+
+    def effects(self, world: GlobalState, step: Step) -> tuple[Outcome, ...]:
+        """Return the outcomes that take effect in ``step``: its own up to the cut, if any, then that of the restart."""
+        return self._effects(self.outcome(world, step), step.cut)
+
+    def _effects(self, outcome: Outcome, cut: int) -> tuple[Outcome, ...]:
+        if not cut:
+            return (outcome,)
+        until = outcome.cuts[abs(cut) - 1]
+        return (until,) if cut < 0 else (until, self.nodes.after(until.state, _START))
 
     def event(self, world: GlobalState, step: Step) -> Event:
         """Return the event that ``step`` passes to its node."""
@@ -203,14 +292,16 @@ class Rules:
                 return Event("message", self.nodes.original(step.what))
             case "request":
                 return Event("request", self.clients.request(world.clients, step.what))
-            case "restart":
-                return Event("start")
+            case "restart" | "start":
+                return _START
         return Event(step.kind, step.what)
 
     def after(self, world: GlobalState, step: Step) -> GlobalState:
         """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
         violation.
         """
+        if step.kind == "start":
+            return self._started({**dict(step.what), step.node: step.cut})
         outcome = self.outcome(world, step)
         left, under_way, clients = world.left, world.under_way, world.clients
         running = self.nodes.states[world.nodes[step.node]].app >= 0
@@ -226,13 +317,17 @@ class Rules:
             case "crash" | "restart" if running:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
-        world = GlobalState(world.nodes, clients, under_way, left)
-        if not step.cut:
-            return self._apply(world, step.node, outcome)
-        world = self._apply(world, step.node, outcome.cuts[step.cut - 1])
-        return self.after(world._replace(left=left._replace(crashes=left.crashes - 1),
-                                         clients=self.clients.ended(world.clients, step.node)),
-                          Step("restart", step.node))  # fmt: skip
+        return self._finish(GlobalState(world.nodes, clients, under_way, left), step.node, outcome, step.cut)
+
+    def _finish(self, world: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
+        """Apply a callback's outcome to ``world``, including the crash and the restart that ``cut`` selects."""
+        if not cut:
+            return self._apply(world, node, outcome)
+        until, *restart = self._effects(outcome, cut)
+        world = self._apply(world, node, until)
+        left = world.left._replace(crashes=world.left.crashes - 1)
+        world = world._replace(left=left, clients=self.clients.ended(world.clients, node))
+        return self._apply(world, node, restart[0]) if restart else world
 
     def _without(self, under_way: Any, message: int) -> Any:
         if self.network == "growing":
@@ -248,7 +343,7 @@ class Rules:
 
     def _apply(self, world: GlobalState, node: int, outcome: Outcome) -> GlobalState:
         if outcome.failed is not None:
-            raise ViolationFound(self._explain(node, outcome.failed), "failed")
+            raise ViolationFound(self.explain(node, outcome.failed), "failed")
         clients = world.clients
         if outcome.told.replies or outcome.told.delivered:
             successor = self.clients.told(clients, node, outcome.told)
@@ -272,7 +367,8 @@ class Rules:
             under_way |= 1 << message
         return under_way
 
-    def _explain(self, node: int, failed: Failed) -> str:
+    def explain(self, node: int, failed: Failed) -> str:
+        """Describe an exception in the class of ``node``, with its source line."""
         source = self.nodes.source_of(node)
         if failed.facts:  # reported by another process, with line numbers within the shipped source
             facts, location = failed.facts, source.place(failed.facts["line"])
@@ -283,24 +379,39 @@ class Rules:
         return f"{self.nodes.names[node]} failed in {failed.callback}: {facts['error']}{below}"
 
     def is_at_rest(self, world: GlobalState) -> bool:
-        """Return whether ``world`` is quiescent, ignoring messages in flight, and was reached without a crash.
-
-        Quiescent means that all nodes are up, no timer is set, and no client can send a request.
-        """
-        states = [self.nodes.states[number] for number in world.nodes]
-        waits = any(state.timers or state.app < 0 for state in states)
-        return not waits and world.left.crashes == self.budget.crashes and not self.clients.can_ask(world.clients)
+        """Return whether all nodes are up, no crash has happened, and no client can send a request."""
+        if world.left.crashes != self.budget.crashes or self.clients.can_ask(world.clients):
+            return False
+        return all(self.nodes.states[number].app >= 0 for number in world.nodes)
 
     def is_stuck(self, world: GlobalState) -> bool:
-        """Return whether ``world`` is a deadlock: a client waits for a reply that no remaining step can produce."""
+        """Return whether ``world`` is a deadlock: a client waits, no message has an effect, and no timer can help."""
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
-        return all(self.after(world, step) == world or self._changes_nothing(world, step) for step in self.steps(world)
-                   if step.kind == "message")  # fmt: skip
+        in_flight = self.in_flight(world)
+        responses: dict[int, tuple[int, ...]] = {}
+        for number in in_flight:
+            state = world.nodes[self.nodes.messages[number].to]
+            outcome = self.nodes.after(state, Event("message", number))
+            repeats = self.network == "growing" and outcome.state == state and {*outcome.sent} <= {*in_flight}
+            if not outcome.is_idle_in(state) and not (repeats and not any(outcome.told)):
+                return False
+            responses[number] = outcome.sent
+        if not any(self.nodes.states[number].timers for number in world.nodes):
+            return True
+        if self.network == "growing":  # all messages have arrived, except those that may keep causing each other
+            in_flight = list({sent for response in responses.values() for sent in response if responses[sent]})
+        return self.rescue.is_hopeless(world.nodes, world.clients, in_flight)
 
-    def _changes_nothing(self, world: GlobalState, step: Step) -> bool:
-        outcome = self.outcome(world, step)
-        return outcome.state == world.nodes[step.node] and not outcome.sent and not any(outcome.told)
+    def is_restarting(self, nodes: Sequence[int]) -> bool:
+        """Return whether a node of a lossy network is between a crash and its restart, where no invariant applies.
+
+        A node that was already down when the search began does not count.
+        """
+        states = self.nodes.states
+        if self.network == "fifo" or all(states[number].app >= 0 for number in nodes):
+            return False
+        return any(states[now].app < 0 and now != first for now, first in zip(nodes, self.first().nodes, strict=True))
 
     def apps(self, nodes: Iterable[int]) -> dict[str, Any]:
         """Return the argument for the user's invariant: the protocol object of each running node, by node name.

@@ -4,12 +4,11 @@ The effect of a callback depends only on its node's state and on the event. Node
 numbered, and :meth:`NodeTransitions.after` caches each outcome. A search then consists mostly of lookups: the student's
 code runs a few thousand times for millions of steps.
 
-**Saves.** As in every cluster, a save is on disk before any later action leaves the node. The only crash point within a
-callback is therefore the moment before a saved value reaches the disk. :attr:`Outcome.cuts` holds the outcomes of such
-crashes: the node has sent the messages that preceded the save, and restarts with the previous value on its disk.
+**Saves.** As in every cluster, a save is on disk before any later action leaves the node. A save therefore has two
+crash points: before the value reaches the disk, and after that but before the actions that waited for it take effect.
+:attr:`Outcome.cuts` holds the outcomes of such crashes.
 
-**Timers** have no absolute expiry time here, only an order: a timer that was set earlier with the same or a shorter
-duration fires first. When a timer fires, at least its duration has elapsed for the other timers of its node.
+**Timers** have no absolute expiry time here, only an order; see :mod:`gostore.explore.model.timer_order`.
 """
 
 from __future__ import annotations
@@ -30,6 +29,7 @@ from gostore.explore.model.object_states import (
     RemoteProgramHost,
 )
 from gostore.explore.model.source_lines import TracedEffect
+from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from gostore.sim.world import SimNode
 
 CUTS_MAX: Final = 4
-"""The maximum number of saves in one callback for which the search tries a crash just before the save."""
+"""The maximum number of writes in one callback that get crash points. A core coalesces its saves into two writes."""
 
 
 class CallbackLimitReached(Exception):
@@ -83,7 +83,8 @@ NOTHING: Final = VisibleEffects()
 class Outcome:
     """The result of one event at one node: its next ``state``, the numbers of the messages ``sent``, and other effects.
 
-    ``cuts[i]`` is the alternative outcome in which the node crashes just before the callback's save ``i`` is on disk.
+    ``cuts`` are the alternative outcomes in which the node crashes during the callback: first one just before each
+    write is on disk, then one just after each write for which messages or deliveries are waiting.
     """
 
     state: int
@@ -92,6 +93,14 @@ class Outcome:
     notes: tuple[str, ...] = ()
     failed: Failed | None = None
     cuts: tuple[Outcome, ...] = ()
+    write: int = 0
+    """In a cut, the number of the write at which the node crashes, counted from 1."""
+    withheld: tuple[Action, ...] = ()
+    """In a cut after a write, the actions that were waiting for that write. It is empty if the write is lost."""
+
+    def is_idle_in(self, state: int) -> bool:
+        """Return whether this outcome of an event in ``state`` has no effect at all."""
+        return self.state == state and not self.sent and not any(self.told) and self.failed is None
 
 
 @dataclass(slots=True, eq=False)
@@ -99,8 +108,8 @@ class State:
     """The local state of one node in the model: its object, timers, disk, incarnation and clock.
 
     ``app`` is the state number of the user's object, or -1 while the node is down. ``timers`` lists each timer's name
-    and an upper bound on its remaining seconds, in the order in which they were set. ``clock_s`` is the value of
-    ``me.now()``.
+    and its remaining seconds, in the order in which they were set, and ``bounds`` says which of them can expire next.
+    ``clock_s`` is the value of ``me.now()``.
     """
 
     node: int
@@ -110,14 +119,11 @@ class State:
     life: int
     clock_s: float
     view: Any = None
+    bounds: TimerBounds = ()
 
     def due(self) -> Iterator[int]:
         """Yield the indexes of the timers that may fire next."""
-        shortest = float("inf")
-        for index, (_, seconds) in enumerate(self.timers):
-            if seconds < shortest:
-                shortest = seconds
-                yield index
+        return may_expire(self.bounds)
 
 
 class TrackedStateParts:
@@ -188,7 +194,9 @@ class NodeTransitions:
     def adopt(self, node: int, driver: Driver) -> int:
         """Copy the current state of a running simulated node into the model, and return its number."""
         core = driver.core
-        effects = _EffectCollector(node, core.saved, driver.life, driver.timers_left(), core.clock())
+        effects = _EffectCollector(node, core.saved, driver.life, core.clock())
+        for name, seconds in driver.timers_left():
+            effects.take(SetTimer(name, seconds))
         return self._remember(effects, self._apps[node].adopt(node, core, effects.disk, driver.life))
 
     def after(self, state: int, event: Event) -> Outcome:
@@ -203,18 +211,23 @@ class NodeTransitions:
 
     def down(self, node: int, machine: SimNode) -> int:
         """Return the state number for a simulated node that is down, based on the contents of its disk."""
-        return self._remember(_EffectCollector(node, SavedValue(machine.disk).open(), machine.incarnation, [], 0.0), -1)
+        return self._remember(_EffectCollector(node, SavedValue(machine.disk).open(), machine.incarnation, 0.0), -1)
 
     def crash(self, state: int) -> int:
         """Return the number of the state that results when the node crashes in ``state``."""
-        return self._remember(self.states[state], -1)
+        return self._remember(_EffectCollector.continuing(self.states[state]), -1)
+
+    def has_passing_save(self, outcome: Outcome) -> bool:
+        """Return whether a callback saves one value and then another, so that a crash in between leaves the first."""
+        disk = self.states[outcome.state].disk
+        return any(self.states[cut.state].disk != disk for cut in outcome.cuts if cut.write > 1)
 
     def _run(self, number: int, event: Event) -> Outcome:
         before = self.states[number]
         if event.kind == "start":
             return self._start(before.node, before.disk, before.life + 1, before.clock_s)
         assert before.app >= 0, "a node that is down gets no events"
-        effects = _EffectCollector(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
         result = self._apps[before.node].run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
@@ -241,7 +254,7 @@ class NodeTransitions:
         peers = tuple(name for name in self.names if name != self.names[node])
         self._count()
         result = self._apps[node].start(node, self.names[node], peers, life, disk, clock_s)
-        return self._perform(_EffectCollector(node, disk, life, [], clock_s), result)
+        return self._perform(_EffectCollector(node, disk, life, clock_s), result)
 
     # outcomes
 
@@ -249,10 +262,14 @@ class NodeTransitions:
         """Turn a callback's actions into an :class:`Outcome`: the node's next state, messages and other effects.
 
         The outcome assumes that every save reaches the disk. Its ``cuts`` are the alternatives in which the node
-        crashes just before one of its first :data:`CUTS_MAX` saves is durable.
+        crashes at one of its writes.
         """
-        cuts: list[Outcome] = []
-        for batch in ran.batches:
+        before_writes: list[Outcome] = []
+        after_writes: list[Outcome] = []
+        for writes, batch in enumerate(ran.batches):
+            may_cut = effects.failed is None and 0 < writes <= CUTS_MAX
+            if may_cut and (withheld := tuple(action for action in batch if isinstance(action, Send | Deliver))):
+                after_writes.append(self._cut(effects, writes, withheld))
             written = None
             for action in batch:
                 if isinstance(action, Send):
@@ -263,20 +280,28 @@ class NodeTransitions:
                 else:
                     effects.take(action)
             if written is not None:
-                if len(cuts) < CUTS_MAX and effects.failed is None:
-                    cuts.append(effects.outcome(self._remember(effects, -1)))
+                if writes < CUTS_MAX and effects.failed is None:
+                    before_writes.append(self._cut(effects, writes + 1, ()))
                 effects.disk = written
-        return effects.outcome(self._remember(effects, ran.app), tuple(cuts))
+        return effects.outcome(self._remember(effects, ran.app), (*before_writes, *after_writes))
 
-    def _remember(self, effects: _EffectCollector | State, app: int) -> int:
+    def _cut(self, effects: _EffectCollector, write: int, withheld: tuple[Action, ...]) -> Outcome:
+        """Return the outcome in which the node crashes after the effects that have been collected so far."""
+        outcome = effects.outcome(self._remember(effects, -1))
+        outcome.write, outcome.withheld = write, withheld
+        return outcome
+
+    def _remember(self, effects: _EffectCollector, app: int) -> int:
         """Return the number of a node state, assigning one if it is new. ``app`` is -1 for a node that is down."""
         clock_s = effects.clock_s if self._parts.clock else 0.0
-        timers = tuple(effects.timers) if app >= 0 else ()
-        key = (effects.node, app, timers, effects.disk, clock_s, effects.life if self._parts.life else 0)
+        timers, bounds = (tuple(effects.timers), effects.bounds) if app >= 0 else ((), ())
+        if timers and not self._parts.clock:  # without a clock, only the bounds distinguish states
+            timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
+        key = (effects.node, app, timers, bounds, effects.disk, clock_s, effects.life if self._parts.life else 0)
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self.states)
-            self.states.append(State(effects.node, app, timers, effects.disk, effects.life, clock_s))
+            self.states.append(State(effects.node, app, timers, effects.disk, effects.life, clock_s, bounds=bounds))
         return number
 
     def number(self, message: Message) -> int:
@@ -309,7 +334,7 @@ class NodeTransitions:
     def acts(self, state: int, event: Event) -> list[TracedEffect]:
         """Return the effects of ``event`` in ``state`` with their source lines; empty if the class runs remotely."""
         before = self.states[state]
-        effects = _EffectCollector(before.node, before.disk, before.life, list(before.timers), before.clock_s)
+        effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         return self._apps[before.node].acts(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
 
@@ -338,28 +363,40 @@ class NodeTransitions:
 class _EffectCollector:
     """Accumulates the effects of a callback's actions while its :class:`Outcome` is built."""
 
-    def __init__(
-        self, node: int, disk: bytes | None, life: int, timers: list[tuple[Hashable, float]], clock_s: float
-    ) -> None:
-        self.node, self.disk, self.life, self.timers, self.clock_s = node, disk, life, timers, clock_s
+    def __init__(self, node: int, disk: bytes | None, life: int, clock_s: float) -> None:
+        self.node, self.disk, self.life, self.clock_s = node, disk, life, clock_s
+        self.timers: list[tuple[Hashable, float]] = []
+        self.bounds: TimerBounds = ()
         self.sent: list[int] = []
         self.replies: list[tuple[int, bool, bytes]] = []
         self.delivered: list[bytes] = []
         self.notes: list[str] = []
         self.failed: Failed | None = None
 
+    @classmethod
+    def continuing(cls, state: State) -> _EffectCollector:
+        """Create a collector for a callback that runs in ``state``."""
+        effects = cls(state.node, state.disk, state.life, state.clock_s)
+        effects.timers, effects.bounds = list(state.timers), state.bounds
+        return effects
+
     def fire(self, name: Hashable) -> None:
         """Remove an expired timer, and advance the clock and the other timers by its remaining time."""
-        passed = next(seconds for timer, seconds in self.timers if timer == name)
+        index = [timer for timer, _ in self.timers].index(name)
+        _, passed = self.timers.pop(index)
         self.clock_s = round(self.clock_s + passed, 9)
-        self.timers = [(timer, max(round(left - passed, 9), 0.0)) for timer, left in self.timers if timer != name]
+        self.timers = [(timer, max(round(left - passed, 9), 0.0)) for timer, left in self.timers]
+        self.bounds = after_expiry(self.bounds, index)
 
     def take(self, action: Action) -> None:
         match action:
             case SetTimer(name, _) | CancelTimer(name):
-                self.timers = [timer for timer in self.timers if timer[0] != name]
+                if name in (names := [timer for timer, _ in self.timers]):
+                    del self.timers[names.index(name)]
+                    self.bounds = without_timer(self.bounds, names.index(name))
                 if isinstance(action, SetTimer):
                     self.timers.append((name, action.seconds))
+                    self.bounds = with_timer(self.bounds, action.seconds)
             case Reply(request, ok, data):
                 self.replies.append((request, ok, data))
             case Deliver(data):

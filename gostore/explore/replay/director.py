@@ -17,8 +17,9 @@ from gostore.explore.counterexample_token import Token, Walk, budget_of, follow
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Step, ViolationFound
+from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
-from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant, violation_in
 from gostore.explore.search_config import Setup
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
@@ -73,6 +74,7 @@ class _DirectedCore:
         self._director = director
         self.calls = self.written_calls = 0
         self.writing = False
+        self._writes_done = 0
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._core, name)
@@ -81,7 +83,7 @@ class _DirectedCore:
 
         def call(*args: Any) -> list[Action]:
             self._answers.begin()
-            actions = attribute(*args)
+            actions = self._until_halt(name, attribute(*args))
             self.calls += 1
             self.written_calls += name == "written"
             if name == "written" or not self.writing:
@@ -93,6 +95,18 @@ class _DirectedCore:
             return [action for action in actions if not isinstance(action, SetTimer | CancelTimer)]
 
         return call
+
+    def _until_halt(self, event: str, actions: list[Action]) -> list[Action]:
+        """Return those actions of an event that precede the crash point at which this node is to halt, if any."""
+        cut = self._director.halts.get(self._core.name)
+        if cut is None:
+            return actions
+        self._writes_done = self._writes_done + 1 if event == "written" else 0
+        if self._writes_done == cut.write:
+            return []
+        if self._writes_done == cut.write - 1 and not cut.withheld:
+            return [action for action in actions if not isinstance(action, Write)]
+        return actions
 
 
 class _DirectedProgram:
@@ -148,6 +162,12 @@ class Director:
         # Do a dry run first: only running the steps reveals which variables belong to a node's state.
         found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
         self._walk = Walk(found.rules(token.network, budget, token.answers))
+        self.halts: dict[str, Outcome] = {
+            self.names[node]: self._walk.rules.nodes.start(node).cuts[abs(cut) - 1]
+            for kind, node, _, cut in self._steps
+            if kind == "start"
+        }
+        """Maps a node to the crash point at which it halts, for crashes that a timed power cut cannot hit."""
         self._carrier = ManualNetwork()
         self._asked: list[asyncio.Task[Any]] = []
         directed = {
@@ -182,10 +202,12 @@ class Director:
             outcome = rules.outcome(world, step)
             name = self.names[step.node]
             self.clocks[name] = rules.nodes.states[outcome.state].clock_s
-            down = outcome.cuts[step.cut - 1].state if step.cut else world.nodes[step.node]
-            self.disks[name] = rules.nodes.states[down].disk
+            self.disks[name] = rules.nodes.states[world.nodes[step.node]].disk
             self.began.append(self.cluster.sim.now)
-            await self._take(name, step, self.token.steps[number - 1][2])
+            if step.cut:
+                await self._take_cut(name, step, self.token.steps[number - 1][2], outcome.cuts[abs(step.cut) - 1])
+            else:
+                await self._take(name, step, self.token.steps[number - 1][2])
             await self._settle()
             last = number == len(self.token.steps) or self._violates_peek(step)
             await self._judge(last=last)
@@ -213,18 +235,18 @@ class Director:
         rules = self._walk.rules
         if self.always is not None and self.found.peek is not None:
             with suppress(ViolationFound):
-                return bool(evaluate_invariant(self.always, rules.apps(rules.after(self._walk.world, step).nodes)))
+                return bool(violation_in(rules, self.always, rules.after(self._walk.world, step).nodes))
         return False
 
     async def _take(self, name: str, step: Step, sent: Any) -> None:
         """Execute one step in the cluster. For a delivery, ``sent`` is (sender, index among the sender's messages)."""
         cluster = self.cluster
-        core = self.cores[name]
-        calls, written = core.calls, core.written_calls
         match step.kind:
             case "message" | "double":
                 sender, index = sent
                 self._carrier.deliver(self.names[sender], index)
+            case "lose":
+                self._carrier.consumed.add((self.names[sent[0]], sent[1]))
             case "timer":
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
@@ -234,21 +256,34 @@ class Director:
                 ask = client[index]
                 coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
                 self._asked.append(asyncio.create_task(coroutine, name=ask.client))
-            case _:
+            case "crash" | "restart":
                 if cluster.life_of(name).alive:
                     await cluster.faults.power_cut(name)
                     await asyncio.sleep(MOMENT_S)  # so that the diagram shows the crash before the restart
                 if step.kind == "restart":
                     await cluster.faults.restart(name)
-        if step.cut:
+
+    async def _take_cut(self, name: str, step: Step, sent: Any, cut: Outcome) -> None:
+        """Execute a step up to the crash point ``cut``, cut the node's power, and restart it unless it stays down."""
+        core = self.cores[name]
+        calls, written = core.calls, core.written_calls
+        if cut.withheld or step.kind == "restart":
+            self.halts[name] = cut
+        await self._take(name, step, sent)
+        if name in self.halts:
+            await self._settle()
+            del self.halts[name]
+        else:
             for _ in range(SETTLE_MAX):
-                if core.calls > calls and core.written_calls - written >= step.cut - 1:
+                if core.calls > calls and core.written_calls - written >= cut.write - 1:
                     break
                 await asyncio.sleep(MOMENT_S)
             await asyncio.sleep(MOMENT_S)  # let replies reach their clients
-            await cluster.faults.power_cut(name)
-            await asyncio.sleep(MOMENT_S)
-            await cluster.faults.restart(name)
+        self.disks[name] = self._walk.rules.nodes.states[cut.state].disk
+        await self.cluster.faults.power_cut(name)
+        await asyncio.sleep(MOMENT_S)
+        if step.cut > 0:
+            await self.cluster.faults.restart(name)
 
     async def _ask(self, name: str) -> Any:
         try:
@@ -275,7 +310,8 @@ class Director:
             answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
             if answer is not None:
                 self.violation, self.about = answer.sentence, answer.about
-        if self.violation or self.always is None:
+        is_restarting = self.token.network != "fifo" and not all(cluster.life_of(name).alive for name in self.names)
+        if self.violation or self.always is None or is_restarting:
             return
         if self.found.peek is None:
             self._judge_nodes(self.always, cluster.apps(), {})

@@ -28,14 +28,34 @@ def is_duplicate_independent(rules: Rules) -> bool:
     ``rules`` must belong to a completed search of the network in which each message arrives at most once.
     """
     nodes = rules.nodes
+    for state, by_message in _certainly_sent(rules).items():
+        if nodes.states[state].app < 0:
+            continue
+        for bit, known in by_message.items():
+            if bit:
+                outcome = nodes.after(state, Event("message", bit.bit_length() - 1))
+                if outcome.state != state or is_externally_visible(outcome) or _bits_of(outcome.sent) & ~known:
+                    return False
+                if rules.budget.crashes and nodes.has_passing_save(outcome):
+                    return False
+    return True
+
+
+def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
+    """Map each node state, and each message that may have arrived before it, to the messages certainly sent by then.
+
+    Messages are bits, and the key 0 stands for no message.
+    """
+    nodes = rules.nodes
     after: dict[int, list[tuple[int, int, int]]] = defaultdict(list)
     for state, event, outcome in nodes.callbacks_run():
         arrived = 1 << event.what if event.kind == "message" else 0
-        for variant in (outcome, *outcome.cuts):
+        for variant in (outcome, *(outcome.cuts[number - 1] for number in rules.crash_points(outcome))):
             after[state].append((variant.state, arrived, _bits_of(variant.sent)))
-    # State -> message -> the messages that the node has certainly sent if that one has arrived. 0 means no message.
-    sent: dict[int, dict[int, int]] = {state: {0: 0} for state in rules.first().nodes}
-    waiting, is_waiting = list(sent), set(sent)
+    first = rules.first()
+    cut_starts = [rules.after(first, step).nodes[step.node] for step in rules.start_cuts(())]
+    sent: dict[int, dict[int, int]] = {state: {0: 0} for state in (*first.nodes, *cut_starts)}
+    waiting, is_waiting = sorted(sent), set(sent)
     while waiting:
         state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
         is_waiting.remove(state)
@@ -51,15 +71,7 @@ def is_duplicate_independent(rules: Rules) -> bool:
             if grown and following not in is_waiting:
                 heapq.heappush(waiting, following)
                 is_waiting.add(following)
-    for state, by_message in sent.items():
-        if nodes.states[state].app < 0:
-            continue
-        for bit, known in by_message.items():
-            if bit:
-                outcome = nodes.after(state, Event("message", bit.bit_length() - 1))
-                if outcome.state != state or is_externally_visible(outcome) or _bits_of(outcome.sent) & ~known:
-                    return False
-    return True
+    return sent
 
 
 def _bits_of(messages: tuple[int, ...]) -> int:

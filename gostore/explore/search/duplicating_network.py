@@ -68,7 +68,7 @@ class DuplicatingSearch(Search):
                         left &= ~(before & ~state.telling) if told_before else ~before
                 if left:
                     moves, costly = state.moves.get(left) or self._moves(state.number, state, left)
-                    for added, sent, outcomes, _, _, _ in moves:
+                    for added, sent, outcomes, _, _, _, _ in moves:
                         now = mask | sent
                         after = key + added
                         if outcomes:
@@ -111,15 +111,12 @@ class DuplicatingSearch(Search):
                         self._apply_budgeted(key, mask, index, state.node, costly)
                 if state.others:
                     self._apply_budgeted(key, mask, index, state.node, state.others)
-                quiet = quiet and not state.waits
             front = key >> top
             for client in can_ask(front):
                 quiet = False
                 self._ask(key, mask, index, front, client)
-            if quiet and self.failure is None and mask & self._crashes == self._crashes:
-                violation = self.rules.clients.at_end(front)
-                if violation:
-                    self._fail(violation, "waits", index)
+            if quiet and self.failure is None:
+                self.failure = self._deadlock(index)
         self._position = position
 
     def _learn(self, state: _NodeMoves, mask: int) -> None:

@@ -6,8 +6,11 @@ searches skip as subsumed. A global state is one integer, with the mask above th
 
 from __future__ import annotations
 
+from collections.abc import Container, Iterator
 from typing import Any, Final
 
+from gostore.explore.model.global_state import GlobalState, Step
+from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.subsumption_search import NODE_BITS, Failure, Search, SearchMove
 
 FRONT_BITS: Final = 40
@@ -18,9 +21,14 @@ FastMove = tuple[int, int, Any, SearchMove]
 
 
 class ExactlyOnceSearch(Search):
-    """A :class:`Search` that visits every distinct state, so that it also finds requests that never get a reply."""
+    """A :class:`Search` that visits every distinct state, so that it also finds requests that never get a reply.
 
-    def __init__(self, *args: Any, **options: Any) -> None:
+    A message that a node ignores stays in flight, unless ``consumed`` has that pair of node state and message.
+    """
+
+    def __init__(self, *args: Any, consumed: Container[tuple[int, int]] = (), **options: Any) -> None:
+        self._consumed = consumed
+        self._stops_at_deadlock = False
         self.waits: Failure | None = None
         """The first counterexample with an unanswered request. The search continues, as it may find a worse violation.
         """
@@ -31,6 +39,23 @@ class ExactlyOnceSearch(Search):
         self._asks: dict[int, list[tuple[int, int, int, int]]] = {}
         """Maps a client state to its enabled requests: (client, node's bit offset, ~request number, change of key)."""
         super().__init__(*args, **options)
+
+    def stop_at_deadlock(self) -> None:
+        """End this search at the first unanswered request, because another search has excluded worse violations."""
+        self._stops_at_deadlock = True
+        self.failure = self.failure or self.waits
+
+    def visited(self) -> Iterator[GlobalState]:
+        """Yield the states that the search has found."""
+        return map(self._world_of, range(self.worlds))
+
+    def path_to(self, world: GlobalState) -> list[Step]:
+        """Return the steps from the initial state to a state that the search has found."""
+        key, mask = self._numbers_of(world)
+        return self._path(self._worlds.index(mask << self._top + FRONT_BITS | key))
+
+    def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
+        return super()._is_useless(number, message, outcome) and (number, message) not in self._consumed
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
         width = self._top + FRONT_BITS
@@ -73,10 +98,8 @@ class ExactlyOnceSearch(Search):
                 number = world >> shift & low
                 state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
-                if left:
-                    quiet = False
-                    if node < last:
-                        left &= ~(before & ~state.telling) if told_before else ~before
+                if left and node < last:
+                    left &= ~(before & ~state.telling) if told_before else ~before
                 if left:
                     fast_moves = quick.get((number, left))
                     if fast_moves is None:
@@ -108,7 +131,8 @@ class ExactlyOnceSearch(Search):
                         self._apply_budgeted(world & (1 << width) - 1, mask, index, node, costly)
                 if state.others:
                     self._apply_budgeted(world & (1 << width) - 1, mask, index, node, state.others)
-                quiet = quiet and not state.waits
+                if quiet and mask & inbox[node] & ~state.useless:  # only now are all of these classified
+                    quiet = False
             asking = asks.get(front)
             for client, shift, request, asked in self._asks_of(front) if asking is None else asking:
                 quiet = False
@@ -132,10 +156,10 @@ class ExactlyOnceSearch(Search):
                     parents.append(index)
                     if judged is not None and after & nodes_only not in judged:
                         self._judge(after & nodes_only)
-            if quiet and self.waits is None and mask & self._crashes == self._crashes:
-                violation = self.rules.clients.at_end(front)
-                if violation:
-                    self.waits = Failure(violation, "waits", self._path(index))
+            if quiet and self.waits is None:
+                self.waits = self._deadlock(index)
+                if self._stops_at_deadlock:
+                    self.failure = self.failure or self.waits
         self._position = position
 
     def _asks_of(self, front: int) -> list[tuple[int, int, int, int]]:

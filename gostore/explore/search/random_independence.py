@@ -36,6 +36,7 @@ def is_random_independent(nodes: NodeTransitions, others: NodeTransitions, *, lo
             and here.told == there.told
             and (here.failed is None) == (there.failed is None)
             and [nodes.messages[sent] for sent in here.sent] == [others.messages[sent] for sent in there.sent]
+            and here.withheld == there.withheld
             and len(here.cuts) == len(there.cuts)
             and all(map(same, here.cuts, there.cuts))
         )

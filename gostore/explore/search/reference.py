@@ -6,8 +6,10 @@ optimized searches with it.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
 
 
 class ReferenceSearch:
@@ -26,8 +28,14 @@ class ReferenceSearch:
         self._from: dict[GlobalState, tuple[GlobalState, Step] | None] = {}
         self._levels: list[list[GlobalState]] = [[] for _ in range(sum(rules.budget) + 1)]
         self.level = self._position = 0
+        self._openings = rules.openings()
+        self._opening: tuple[Step, ...] = ()
+        """The next sequence of cut starts, whose state is still to be queued."""
+        self._opened: dict[GlobalState, tuple[Step, ...]] = {}
+        """Maps a state without a predecessor to the cut starts that lead to it."""
         try:
             self._enqueue(rules.first(), None)
+            self._opening = next(self._openings, ())
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, [])
 
@@ -40,7 +48,9 @@ class ReferenceSearch:
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self.level]
-            if self._position < len(waiting):
+            if self._opening and (self._below is not None or len(self._opening) <= self.level):
+                self._open()
+            elif self._position < len(waiting):
                 self._search(waiting[self._position])
                 self._position += 1
             elif self.level < len(self._levels) - 1:
@@ -48,24 +58,38 @@ class ReferenceSearch:
             else:
                 self.complete = True
 
+    def visited(self) -> Iterator[GlobalState]:
+        """Yield the states that the search has found."""
+        return iter(self._from)
+
+    def _open(self) -> None:
+        """Queue the state that the next sequence of cut starts leads to."""
+        steps, self._opening = self._opening, next(self._openings, ())
+        try:
+            world = self.rules.after(next(self.visited()), steps[-1])
+        except ViolationFound as error:
+            self.failure = Failure(str(error), error.kind, list(steps))
+            return
+        if world not in self._from:
+            self._opened[world] = steps
+            self._enqueue(world, None)
+
     def _search(self, world: GlobalState) -> None:
-        if self._below is not None and len(self._path(world)) + 1 >= self._below:
+        if self._below is not None and len(self.path_to(world)) + 1 >= self._below:
             return
         quiet = True
         for step in self.rules.steps(world):
             try:
                 after = self.rules.after(world, step)
             except ViolationFound as error:
-                self.failure = Failure(str(error), error.kind, [*self._path(world), step])
+                self.failure = Failure(str(error), error.kind, [*self.path_to(world), step])
                 return
-            quiet = quiet and (after == world or step.kind in ("crash", "restart"))
+            quiet = quiet and (after == world or step.kind != "message")
             self._enqueue(after, (world, step))
             if self.failure is not None:
                 return
-        if quiet and self.rules.is_at_rest(world):
-            violation = self.rules.clients.at_end(world.clients)
-            if violation:
-                self.failure = Failure(violation, "waits", self._path(world))
+        if quiet and self.rules.is_stuck(world):
+            self.failure = Failure(self.rules.clients.at_end(world.clients), "waits", self.path_to(world))
 
     def _enqueue(self, world: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
         if world in self._from:
@@ -74,13 +98,14 @@ class ReferenceSearch:
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
         self._levels[used].append(world)
         if self._always is not None and world.nodes not in self._judged:
-            self._judged[world.nodes] = violation = evaluate_invariant(self._always, self.rules.apps(world.nodes))
+            self._judged[world.nodes] = violation = violation_in(self.rules, self._always, world.nodes)
             if violation:
-                self.failure = Failure(violation, "always", self._path(world))
+                self.failure = Failure(violation, "always", self.path_to(world))
 
-    def _path(self, world: GlobalState) -> list[Step]:
+    def path_to(self, world: GlobalState) -> list[Step]:
+        """Return the steps from the initial state to a state that the search has found."""
         steps: list[Step] = []
         while (came_from := self._from[world]) is not None:
             world, step = came_from
             steps.append(step)
-        return steps[::-1]
+        return [*self._opened.get(world, ()), *reversed(steps)]

@@ -14,7 +14,7 @@ so on. For equal totals, a timer and a crash come before two timers, because tha
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise, product
 from typing import Any, Final, NamedTuple
@@ -56,7 +56,8 @@ class SearchMove(NamedTuple):
     timer expiries, crashes and duplicates that the budget still allows. ``added`` is added to the key. ``sent`` has the
     bits of the new messages, and ``gone`` the bit of the consumed message. ``outcomes`` holds the outcomes that clients
     may observe. ``cost`` has the bits of each budget from which the step uses one unit. ``ends`` is true if the step
-    includes a crash of the node: after the first outcome if there are two, otherwise before.
+    includes a crash of the node: after the first outcome if there are two, otherwise before. ``needs`` has the budget
+    bits that must be set although the step does not use them.
     """
 
     added: int
@@ -65,6 +66,7 @@ class SearchMove(NamedTuple):
     gone: int = 0
     cost: int = 0
     ends: bool = False
+    needs: int = 0
 
 
 @dataclass(slots=True)
@@ -83,8 +85,6 @@ class _NodeMoves:
     """Maps the bit of a single message to its moves: the free one first, then those that use the budget."""
     others: list[SearchMove] = field(default_factory=list)
     asked: dict[int, list[SearchMove]] = field(default_factory=dict)
-    waits: bool = False
-    """Whether the node has a pending timer or is down, so that the global state is not quiescent."""
     number: int = -1
     known: int = 0
     """The messages whose effect in this state has been classified.
@@ -110,7 +110,7 @@ class Search:
     def __init__(self, rules: Rules, always: Invariant | None = None, *, below: int | None = None) -> None:
         self.rules = rules
         self._below = below
-        self._depth = self._edge = 0
+        self._depth = self._edge = 1
         self._ends = False
         """Whether only one step remains before the depth limit. Its successors are checked but not expanded."""
         self.failure: Failure | None = None
@@ -129,6 +129,8 @@ class Search:
         self._doubles = ((1 << budget.doubles) - 1) << budget.timers + budget.crashes
         self._lowest = sum(bits & -bits for bits in (self._timers, self._crashes, self._doubles))
         """The lowest bit of each budget field, which is set while any of that budget remains."""
+        self._second_crash = self._crashes & (self._crashes & -self._crashes) << 1
+        """The bit that is set while at least two crashes remain."""
         self._top = NODE_BITS * rules.count
         self._inbox = [0] * rules.count
         self._numbered = self._copied = 0
@@ -142,12 +144,18 @@ class Search:
         """Maps the remaining budget, as mask bits, to (rank in the search order, total amount used)."""
         self._levels: list[list[int]] = [[] for _ in self._used]
         self._level = self._position = 0
+        self._openings = rules.openings()
+        self._opening: tuple[Step, ...] = ()
+        """The next sequence of cut starts, whose state is still to be queued."""
+        self._opened: dict[int, tuple[Step, ...]] = {}
+        """Maps the index of a state without a parent to the cut starts that lead to it."""
         try:
             first = rules.first()
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, [])
             return
         self._enqueue(*self._numbers_of(first), -1)
+        self._opening = next(self._openings, ())
 
     @property
     def worlds(self) -> int:
@@ -209,13 +217,26 @@ class Search:
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self._level]
-            if self._position < len(waiting):
+            if self._opening and (self._below is not None or len(self._opening) <= self.level):
+                self._open()
+            elif self._position < len(waiting):
                 self._expand(waiting, end)
             elif self._level < len(self._levels) - 1:
                 self._levels[self._level] = []
                 self._level, self._position = self._level + 1, 0
             else:
                 self.complete = True
+
+    def _open(self) -> None:
+        """Queue the state that the next sequence of cut starts leads to."""
+        steps, self._opening = self._opening, next(self._openings, ())
+        self._opened[self.worlds] = steps
+        try:
+            world = self.rules.after(self._world_of(0), steps[-1])
+        except ViolationFound as error:
+            self.failure = Failure(str(error), error.kind, list(steps))
+        else:
+            self._enqueue(*self._numbers_of(world), -1)
 
     def _expand(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
         """Expand the states queued in ``waiting`` until ``end`` states are known or a violation is found.
@@ -245,13 +266,11 @@ class Search:
                 number = key >> shift & low
                 state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
-                if left:
-                    quiet = False
-                    if node < last:
-                        left &= ~(before & ~state.telling) if told_before else ~before
+                if left and node < last:
+                    left &= ~(before & ~state.telling) if told_before else ~before
                 if left:
                     moves, costly = state.moves.get(left) or self._moves(number, state, left)
-                    for added, sent, outcomes, gone, _, _ in moves:
+                    for added, sent, outcomes, gone, _, _, _ in moves:
                         if again:
                             now = mask | sent
                         else:
@@ -300,23 +319,38 @@ class Search:
                         self._apply_budgeted(key, mask, index, node, costly)
                 if state.others:
                     self._apply_budgeted(key, mask, index, node, state.others)
-                quiet = quiet and not state.waits
+                if quiet and mask & inbox[node] & ~state.useless:  # only now are all of these classified
+                    quiet = False
             front = key >> top
             for client in can_ask(front):
                 quiet = False
                 self._ask(key, mask, index, front, client)
-            if quiet and self.failure is None and mask & self._crashes == self._crashes:
-                violation = self.rules.clients.at_end(front)
-                if violation:
-                    self._fail(violation, "waits", index)
+            if quiet and self.failure is None:
+                self.failure = self._deadlock(index)
         self._position = position
+
+    def _deadlock(self, index: int) -> Failure | None:
+        """Return a counterexample if a request waits for ever in the state ``index``, where messages have no effect."""
+        rules = self.rules
+        key, mask = self._numbers_at(index)
+        if mask & self._crashes != self._crashes or not (violation := rules.clients.at_end(key >> self._top)):
+            return None
+        world = self._world_of(index)
+        # The ignored messages arrive now, because a timer could give them an effect.
+        has_timers = any(rules.nodes.states[number].timers for number in world.nodes)
+        ignored = rules.in_flight(world) if has_timers and not self._again else []
+        if not rules.is_stuck(world._replace(under_way=0) if ignored else world):
+            return None
+        arrivals = [Step("message", rules.nodes.messages[number].to, number) for number in ignored]
+        return Failure(violation, "waits", self._path(index) + arrivals)
 
     def _latest(self, index: int, key: int) -> tuple[int, int, bool]:
         """Return (node, mask before it, whether the clients changed) for the step that led to the state ``index``.
 
         The mask is the bit set of messages in flight and remaining fault budget. This supports partial-order reduction.
         Steps of two different nodes commute, so after a step of one node the search skips steps of lower-numbered nodes
-        that were already enabled. It tries them in the other order anyway.
+        that were already enabled. It tries them in the other order anyway. No state is lost, by induction: the other
+        order needs the skipped step in a state that was found earlier, and then a step of a higher-numbered node.
         """
         parent = self._parents[index]
         if parent < 0:
@@ -357,9 +391,9 @@ class Search:
         The budget limits timer expiries, crashes and duplicates. Each of the transitions uses some of it, except for
         starting a node that is down.
         """
-        for added, sent, outcomes, gone, cost, ends in moves:
+        for added, sent, outcomes, gone, cost, ends, needs in moves:
             left, last = mask & cost, self._lowest & cost
-            if left & last != last or self.failure is not None:
+            if left & last != last or needs & ~mask or self.failure is not None:
                 continue
             if gone & self._copied:
                 gone = self._last_copy(mask, gone)
@@ -404,12 +438,11 @@ class Search:
     def _prepare_state(self, number: int, node: int) -> _NodeMoves:
         state = self._states[number] = _NodeMoves(node, number=number)
         node_state = self.rules.nodes.states[number]
-        if node_state.app < 0:  # the search started from a simulation in which the node was down
+        if node_state.app < 0:
             state.useless = state.known = -1
-            state.waits = True
-            state.others = [self._move(number, node, self._outcome(number, Event("start")), 0, 0)]
+            outcome = self._outcome(number, Event("start"))
+            state.others = [self._move(number, node, outcome, 0, 0), *self._cuts(number, node, outcome, 0)]
             return state
-        state.waits = bool(node_state.timers)
         if self._timers:
             for index in node_state.due():
                 outcome = self._outcome(number, Event("timer", node_state.timers[index][0]))
@@ -418,6 +451,9 @@ class Search:
         if self._crashes:
             outcome = self._outcome(number, Event("start"))
             state.others.append(self._move(number, node, outcome, 0, self._crashes)._replace(ends=True))
+        if self._second_crash and self.rules.may_cut_restart(number):
+            crash = self._move(number, node, Outcome(self.rules.nodes.crash(number), ()), 0, self._crashes)
+            state.others.append(crash._replace(ends=True, needs=self._second_crash))
         return state
 
     def _moves(self, number: int, state: _NodeMoves, left: int) -> tuple[list[SearchMove], list[SearchMove]]:
@@ -445,7 +481,7 @@ class Search:
         """
         message = self.rules.nodes.original(bit.bit_length() - 1 - self._head)
         outcome = self._outcome(number, Event("message", message))
-        if outcome.state == number and not outcome.sent and not is_externally_visible(outcome):
+        if self._is_useless(number, message, outcome):
             state.useless |= bit
             return []
         if is_externally_visible(outcome):
@@ -458,21 +494,27 @@ class Search:
             ]
         return moves
 
+    def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
+        """Return whether the delivery of a message in the node state ``number`` needs no step."""
+        return outcome.is_idle_in(number) and not (self._crashes and self.rules.nodes.has_passing_save(outcome))
+
     def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> SearchMove:
         outcomes = (outcome,) if is_externally_visible(outcome) else ()
         return SearchMove(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
 
     def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[SearchMove]:
-        """Return the moves in which the node crashes before one of the outcome's saves is on disk, and restarts.
+        """Return the moves in which the node crashes at one of the outcome's saves.
 
         ``cost`` is the budget that the interrupted step itself uses.
         """
         moves = []
-        for cut in outcome.cuts if self._crashes else ():
-            started = self._outcome(cut.state, Event("start"))
-            added = started.state - number << node * NODE_BITS
-            sent = self._sent(cut) | self._sent(started)
-            moves.append(SearchMove(added, sent, (cut, started), gone, self._crashes | cost, True))
+        for code in self.rules.cuts(outcome, self.rules.budget.crashes) if outcome.cuts else ():
+            cut = outcome.cuts[abs(code) - 1]
+            then = self._outcome(cut.state, Event("start")) if code > 0 else Outcome(cut.state, ())
+            added = then.state - number << node * NODE_BITS
+            sent = self._sent(Outcome(then.state, cut.sent + then.sent))
+            needs = 0 if code > 0 else self._second_crash
+            moves.append(SearchMove(added, sent, (cut, then), gone, self._crashes | cost, True, needs))
         return moves
 
     def _sent(self, outcome: Outcome) -> int:
@@ -526,7 +568,7 @@ class Search:
         """Check the invariant in the state that was added last. If it is violated, record that and return True."""
         assert self._always is not None
         nodes = [key >> shift & (1 << NODE_BITS) - 1 for shift in range(0, self._top, NODE_BITS)]
-        violation = evaluate_invariant(self._always, self.rules.apps(nodes))
+        violation = violation_in(self.rules, self._always, nodes)
         self._judged[key & (1 << self._top) - 1] = violation
         if violation:
             self._fail(violation, "always", self.worlds - 1)
@@ -546,7 +588,7 @@ class Search:
         while index >= 0:
             parents.append(index)
             index = self._parents[index]
-        steps: list[Step] = []
+        steps = list(self._opened.get(parents[-1], ()))
         for parent, child in pairwise(parents[::-1]):
             steps += [*self._echoes(parent), self._step_between(parent, child)]
         return steps + self._echoes(parents[0])
@@ -601,6 +643,11 @@ def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
 def is_externally_visible(outcome: Outcome) -> bool:
     """Return whether an outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
     return bool(outcome.told.replies or outcome.told.delivered or outcome.failed)
+
+
+def violation_in(rules: Rules, always: Invariant, nodes: Sequence[int]) -> str:
+    """Evaluate the invariant ``always`` on the node states of a global state; return the violation, or ""."""
+    return "" if rules.is_restarting(nodes) else evaluate_invariant(always, rules.apps(nodes))
 
 
 def evaluate_invariant(always: Invariant, apps: Mapping[str, Any]) -> str:

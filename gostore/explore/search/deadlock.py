@@ -1,0 +1,97 @@
+"""The exhaustive search for requests that wait for ever, in executions without loss, duplicates and crashes.
+
+Every search reports a deadlock in which the network is idle, if it visits that state. Three things can keep it from
+visiting one, and this module makes up for each, after the search for safety violations is complete:
+
+* Subsumption and duplicates hide states that lack a message. :class:`ExactlyOnceSearch` has neither.
+* A message that a node ignores stays in flight, which is exact only if the node would ignore it later too. The others,
+  :func:`early_messages`, need a step that consumes them.
+* Messages may circulate for ever, so that the network is never idle; see :func:`cyclic_deliveries`.
+
+The last two are decided from the memoized transitions. Most protocols have neither kind, and need no further search.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from gostore.explore.model.global_state import PEEK, Rules
+from gostore.explore.model.transitions import NodeTransitions
+from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
+from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.subsumption_search import Failure
+
+Delivery = tuple[int, int]
+"""The number of a node state, and the number of a message that arrives in it."""
+
+
+def early_messages(nodes: NodeTransitions) -> set[Delivery]:
+    """Return the deliveries that a node ignores, although the message has an effect in one of its later states."""
+    ignored: list[Delivery] = []
+    effective: dict[int, int] = defaultdict(int)
+    """Maps a state to the bit set of the messages that have an effect in it or in a later state."""
+    predecessors: dict[int, set[int]] = defaultdict(set)
+    for state, event, outcome in nodes.callbacks_run():
+        if event.kind == "start" or (event.kind == "request" and event.what == PEEK):
+            continue
+        predecessors[outcome.state].add(state)
+        if event.kind == "message" and outcome.is_idle_in(state):
+            ignored.append((state, event.what))
+        elif event.kind == "message":
+            effective[state] |= 1 << event.what
+    changed = dict.fromkeys(sorted(effective))
+    while changed:
+        state, _ = changed.popitem()  # latest state first: most of its successors are done by then
+        for earlier in predecessors[state]:
+            if effective[state] & ~effective[earlier]:
+                effective[earlier] |= effective[state]
+                changed[earlier] = None
+    return {(state, message) for state, message in ignored if effective[state] >> message & 1}
+
+
+def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
+    """Return the deliveries that may be part of a cycle of global states in which only messages arrive.
+
+    In such a cycle, a delivery of the same cycle produces each node state and each message.
+    """
+    cyclic = {
+        (state, event.what): outcome
+        for state, event, outcome in nodes.callbacks_run()
+        if event.kind == "message" and not outcome.told.replies
+    }
+    size = -1
+    while size != len(cyclic):
+        size = len(cyclic)
+        states = {outcome.state for outcome in cyclic.values()}
+        sent = {message for outcome in cyclic.values() for message in outcome.sent}
+        cyclic = {key: outcome for key, outcome in cyclic.items() if key[0] in states and key[1] in sent}
+    return {delivery for delivery, outcome in cyclic.items() if outcome.sent}
+
+
+def exact_search(rules: Rules, begun: ExactlyOnceSearch | None) -> ExactlyOnceSearch:
+    """Return the search that visits every idle state of a lossy network, which is ``begun`` if that one does.
+
+    ``rules`` must belong to a completed search.
+    """
+    early = early_messages(rules.nodes)
+    search = begun
+    if search is None or (early and search.waits is None):
+        search = ExactlyOnceSearch(rules.again("once", rules.budget._replace(crashes=0, doubles=0)), consumed=early)
+    search.stop_at_deadlock()
+    return search
+
+
+def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None:
+    """Look among the states of a completed search for one in which a request waits while messages circulate."""
+    rules = search.rules
+    cyclic = cyclic_deliveries(rules.nodes)
+    for world in search.visited() if cyclic else ():
+        if not rules.is_at_rest(world) or not (violation := rules.clients.at_end(world.clients)):
+            continue
+        in_flight = rules.in_flight(world)
+        circulates = any((world.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
+        if circulates and rules.rescue.is_hopeless(world.nodes, world.clients, in_flight):
+            return Failure(violation, "waits", search.path_to(world))
+        if rules.rescue.undecided:
+            break
+    return None
