@@ -71,10 +71,12 @@ class SearchCoverage:
         """Say that messages arrived, but that none changed a node's state or caused any response."""
         return "no message changes anything" if has_no_effect(self._rules) else ""
 
-    def silent_node(self) -> str:
-        """Name a node that agreement exempts in every execution, because it never delivers anything."""
+    def agreement_scope(self) -> str:
+        """Say which executions or nodes the check of agreement has left out, although it holds in the others."""
         if not isinstance(self._monitor, AgreementMonitor) or not self._observed.delivered:
             return ""
+        if self._monitor.open_difference(()):
+            return "nodes differ at times, so agreement was evaluated only at the end of executions without loss"
         delivering = {node for known in self._observed.deliveries for node, _ in known}
         silent = [name for node, name in enumerate(self._config.names) if node not in delivering]
         return f"{silent[0]} never delivers anything, and only nodes that deliver were compared" if silent else ""

@@ -61,7 +61,9 @@ class SearchReport:
         sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self.worlds:,} worlds, complete."
         if rules.nodes.answers.used:
             sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
-        if (warning := never or coverage.silent_node() or coverage.ignored_messages()) and warning not in reason:
+        if (
+            warning := never or ("" if reason else coverage.agreement_scope()) or coverage.ignored_messages()
+        ) and warning not in reason:
             sentence += f" But {warning}."
         checked = self._checked(coverage.properties(), {"duplicates": _DUPLICATES[covered]})
         # A larger timer budget might allow a reply.

@@ -122,7 +122,9 @@ def test_right_consensus_holds_with_crashes(check):
     ("protocol", "ask"), [(Broadcast, TWO_SENDERS), (LateBroadcast, TWO_SENDERS), (GreetingBroadcast, None)]
 )
 def test_a_broadcast_may_pass_through_a_conflict(protocol, ask, channels):
-    assert gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
+    result = gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
+    assert result
+    assert "only at the end of executions without loss" in result.sentence
 
 
 def search_from_a_conflict(protocol):
