@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.client.objects import DbHandle
+from gostore.experiments import simulation
 from gostore.experiments.failure_report import explain
 from gostore.experiments.replay import Token, replay
 from gostore.experiments.simulation import run_seed
@@ -82,7 +83,7 @@ def gostore(*arguments: str) -> tuple[int, dict[str, Any], str]:
 def test_the_command_explains_the_first_seed_that_fails_and_replays_it(tmp_path: Path) -> None:
     sim = ("sim", "--seed", "4", "--seconds", "4", "--faults", "none", "--shards", "2")
     status, figures, output = gostore(*sim, "--save", str(tmp_path), "--tally", str(tmp_path / "tally"))
-    assert (status, figures["violations"]) == (1, 1)
+    assert (status, figures["violations"], figures["outcome"]) == (1, 1, "violated")
     assert "VIOLATED" in output
     assert (tmp_path / "spacetime.svg").exists()
     token = figures["replay"]["token"]
@@ -113,6 +114,16 @@ def test_a_lesson_is_run_and_replayed_as_such() -> None:
     assert figures["trace_sha256"] != gostore(*sim)[1]["trace_sha256"]
     output = CliRunner().invoke(main, ["sim", "--help"]).output
     assert "primary_backup and quorum are teaching modes" in " ".join(output.split())
+
+
+def test_an_inconclusive_run_has_its_own_exit_status(monkeypatch: pytest.MonkeyPatch) -> None:
+    sim = ("sim", "--seconds", "0.5", "--faults", "none", "--nodes", "1", "--shards", "1", "--shrink", "0")
+    status, figures, _ = gostore(*sim)
+    assert (status, figures["outcome"], figures["checked"]["bounds"]["seeds"]) == (0, "holds", 1)
+    monkeypatch.setattr(simulation, "judge", lambda cluster, run, workload: run.unknown.append("events are missing"))
+    status, figures, _ = gostore(*sim)
+    assert (status, figures["outcome"], figures["reason"]) == (3, "inconclusive", "seed 1: events are missing")
+    assert gostore("sim", "--replay", figures["runs"][0]["token"])[0] == 3
 
 
 def test_options_that_do_not_fit() -> None:

@@ -145,3 +145,17 @@ def test_a_token_of_another_python_is_refused(again: Replay, monkeypatch: pytest
 
 def test_an_empty_moment_is_shown() -> None:
     assert Moment(0, 0.0, {}, (), None).text().startswith("event 0, 0.000000 virtual s")
+
+
+def test_a_replay_holds_only_if_it_has_the_trace_of_its_token(again: Replay) -> None:
+    assert (again.outcome, again.violation, again.reason) == ("holds", "", "")
+    assert "linearizability" in again.checked.properties
+    assert again.checked.seen["events"] == again.run.events
+    with pytest.raises(BadRequest, match="has no turning point"):
+        again.turning_point()
+    with pytest.raises(BadRequest, match="have their own checks"):
+        replay(str(again.token), None, check="lock")
+
+    other = replay(Token(SEED, 1, 0.1, "none", trace_sha256="00", settings={"db": {"shards": 1}}))
+    assert not other
+    assert "diverges" in other.reason
