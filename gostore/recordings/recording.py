@@ -117,6 +117,8 @@ class Recording:
     attributes: dict[str, dict[str, str]] = field(default_factory=dict)
     made_with: dict[str, str] = field(default_factory=dict)
     notes: tuple[InputLogFile, ...] = ()
+    named: tuple[int, ...] = ()
+    """The indexes in ``asked`` of the requests whose client chose a name that looks like an automatic one."""
 
     def steps(self) -> list[RecordedStep]:
         """Return the inputs of all nodes, merged in an order that respects causality."""
@@ -185,7 +187,7 @@ class Recording:
                 {str(node): (str(title), str(text)) for node, (title, text) in facts["sources"].items()},
                 float(facts["until_s"]), tuple(RecordedRequest(*one) for one in facts["asked"]),
                 tuple(ExternalEvent(*one) for one in facts["happened"]), dict(facts["ended"]), dict(facts["missing"]),
-                dict(facts["attributes"]), dict(facts["made_with"]), notes,
+                dict(facts["attributes"]), dict(facts["made_with"]), notes, tuple(map(int, facts.get("named", ()))),
             )  # fmt: skip
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise Corrupt(f"{name} is not a complete recording: its header lacks something ({error!r})") from None

@@ -45,14 +45,16 @@ def recording_of(
         for event in cluster.events.recent(len(cluster.events), kinds=HAPPENED)
         if event.time_s <= until_s and (event.kind != "fault" or event.node == TESTBED)
     ]  # fmt: skip
+    asked = [operation for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s]
     return Recording(
         cluster.protocol, cluster.channels, names,
         {name: (sources[name].name, sources[name].source) for name in names if name in sources}, until_s,
-        tuple(_request(operation, until_s) for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s),
+        tuple(_request(operation, until_s) for operation in asked),
         tuple(sorted(happened, key=lambda one: one.time_s)), ended,
         dict.fromkeys([name for name in names if name not in logged_nodes], NO_NOTES),
         {name: dict(values) for name, values in attributes.items()},
         {"gostore": vars(sys.modules["gostore"])["__version__"], "python": sys.version.split()[0]}, notes,
+        tuple(index for index, operation in enumerate(asked) if operation.argument.get("named")),
     )  # fmt: skip
 
 

@@ -23,7 +23,7 @@ COPIES_MAX: Final = 1_000
 class RecordedInvariant:
     """The invariant of a specification, applied to the states of a :class:`RecordedCluster`.
 
-    As with ``cluster.always``, evaluation begins once all of the cluster's first nodes have started. With ``peek``, a
+    As with ``cluster.always``, it is evaluated only while all members of the cluster have started. With ``peek``, a
     copy of each node answers that request, so that the replayed run stays the same.
     """
 
@@ -38,7 +38,7 @@ class RecordedInvariant:
 
     def violation(self, cluster: RecordedCluster) -> str:
         """Return the violation in the present state of ``cluster``, or "". Exceptions of the invariant propagate."""
-        if not cluster.has_started:
+        if cluster.membership.starting:
             return ""
         nodes = cluster.running_apps()
         if self._config.peek is not None:

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from operator import attrgetter
 from typing import Any
 
+from gostore.check.evidence import why_nodes_failed
 from gostore.check.history import Operation
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, Corrupt
@@ -75,7 +76,8 @@ class RecordingReplay(ReplayResult):
         return self._checks.coverage(self.cluster, self.step, len(self.steps))
 
     def _gaps(self) -> list[str]:
-        gaps = self._checks.gaps()
+        failed = why_nodes_failed(self.cluster.node_failures())
+        gaps = [failed] if failed else self._checks.gaps()
         if self._invariant is not None and self._invariant.absent:
             gaps.append(f"the invariant was not evaluated while {min(self._invariant.absent)} was not running")
         if self.parted is not None:

@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.check.history import Operation
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
+from gostore.explore.replay.recorded_environment import RecordedLosses, RecordedMembership, final_state
 from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
@@ -42,7 +43,6 @@ from gostore.recordings.recorder import (
     BEGUN,
     COPY,
     MESSAGE,
-    MET,
     REQUEST,
     RecordingProtocol,
     checksum_actions,
@@ -246,9 +246,7 @@ class RecordedCluster(SimProtocolCluster):
         """
         self._invariant = invariant
         self._original_programs = dict(programs)
-        self._final_step = {step.node: number for number, step in enumerate(steps, 1)}
-        self._founders = first.keys() & {steps[0].node, *steps[0].what[1]} if steps else set()
-        """The recorded nodes that were members of the cluster at the first step."""
+        self.membership = RecordedMembership(steps)
         self._steps, self._until = steps, until
         self._step: RecordedStep | None = None
         self._operations: dict[int, Operation] = {}
@@ -261,13 +259,10 @@ class RecordedCluster(SimProtocolCluster):
         self._altered = {
             (event.node, event.data.get("message")) for event in recording.happened if event.kind == "altered"
         }  # fmt: skip
-        self._dropped = {tuple(event.data.get("cause", ())) for event in recording.happened if event.kind == "drop"}
-        self._receives_from_s = {
-            step.node: step.time_s
-            for step in steps
-            if step.kind == BEGUN and step.node in recording.attributes and step.node not in recording.ended
-        }
-        """Maps each node that runs at the end of the recording to the time of its last start."""
+        self.reply_steps: dict[int, int] = {}
+        """Maps the id of an operation in the history to the number of the step in which its node replied."""
+        self._named = frozenset(recording.named)
+        self._losses = RecordedLosses(recording, steps)
         reference = weakref.ref(self)
         names = recording.nodes
         _, programs, ends = open_programs(programs[names[0]], programs)
@@ -283,13 +278,8 @@ class RecordedCluster(SimProtocolCluster):
         self.reads = _RecordedReads(lambda: self.sim.now)
         self._outside: dict[str, Runnable] = {}
         """The programs of the nodes that have not been added yet, or have been removed."""
-        for name in first.keys() - self._founders:
+        for name in self.membership.joiners:
             self._leave(name)
-
-    @property
-    def has_started(self) -> bool:
-        """Whether all nodes with which the cluster began have started."""
-        return self._founders <= self.begun.keys()
 
     def original_programs(self) -> dict[str, Runnable]:
         """Return the protocol code of every recorded node, without the wrapper that feeds it recorded values."""
@@ -348,7 +338,7 @@ class RecordedCluster(SimProtocolCluster):
         if self._is_broken():
             return
         for name, why in self.played.ended.items() if self._until >= len(self._steps) else ():
-            self._terminate(name, ProcessState.KILLED if "killed" in why else ProcessState.CRASHED)
+            self._terminate(name, final_state(why))
 
     async def _put_on_disks(self) -> None:
         """Write the nodes' saved values to their simulated disks, so that a search from here can restart the nodes."""
@@ -386,11 +376,8 @@ class RecordedCluster(SimProtocolCluster):
         """Add a node at its first step, and remove the nodes that are missing among the peers that a step lists."""
         if step.node in self._outside:
             self._add_place(step.node, self._outside.pop(step.node))
-        if step.kind in (BEGUN, COPY, MET):
-            peers = step.what[0 if step.kind == MET else 1]
-            for name in sorted((self.begun.keys() & self._places.keys()) - {step.node, *peers}):
-                if self._final_step[name] < self.taken:  # otherwise, this node has just not heard of it yet
-                    self._leave(name)
+        for name in self.membership.follow(step, self.taken):
+            self._leave(name)
 
     def _leave(self, name: str) -> None:
         self._terminate(name, ProcessState.KILLED)
@@ -573,10 +560,8 @@ class RecordedCluster(SimProtocolCluster):
 
         Only a simulation records every loss. In a run of real processes, such a message counts as lost.
         """
-        start = self.begun.get(sent.to)
-        if start is None or not start.what[4]["virtual"] or (sender, -sent.number) in self._dropped:
-            return False
-        return self._receives_from_s.get(sent.to, math.inf) <= sent.sent_s
+        is_simulated = sent.to in self._places and sent.to in self.begun and self.begun[sent.to].what[4]["virtual"]
+        return is_simulated and not self._losses.is_lost(sender, sent.number, sent.to, sent.sent_s)
 
     # the client history
 
@@ -584,12 +569,16 @@ class RecordedCluster(SimProtocolCluster):
         argument = {"node": asked.node, "args": unpack(asked.args)}
         if not isinstance(argument["args"], list | str):  # a string describes arguments that could not be sent
             raise TypeError("the arguments of a request are not a list")
+        if index in self._named:
+            argument["named"] = True
         self._operations[index] = self.history.invoke(asked.process, asked.kind, None, argument)
 
     def answered(self, request: int, ok: bool, data: bytes) -> None:
         """Store a node's reply to a request until the time at which the client received it in the recording."""
         if (pending := self._open.pop(request, None)) is not None:
             self._answers[pending[1]] = ok, data
+            if pending[1] in self._operations:
+                self.reply_steps[self._operations[pending[1]].id] = self.taken
 
     def deliver_replies(self) -> None:
         """Complete the operations whose reply is still on its way to the client.

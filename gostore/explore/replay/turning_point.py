@@ -4,15 +4,18 @@ A recorded run has its own clocks and random numbers, so its steps are not steps
 after each step (a "moment") can be the initial state of a search (``start=``). From there,
 :mod:`gostore.explore.diagnosis.recoverability` decides whether the violation is still avoidable.
 
-A search has a fixed set of nodes, so only the moments after the last change of membership can be examined. If the model
+A search has a fixed set of nodes, so the moments in the middle of a change of membership are not examined. If the model
 checker cannot start from a moment that matters, the analysis refuses; it never guesses a step.
 """
 
 from __future__ import annotations
 
 import time
+from bisect import bisect_left
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.history import Operation
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
@@ -22,7 +25,7 @@ from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
-from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, TIMER, timer_of
+from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST
 from gostore.recordings.recording import RecordedStep
 
 if TYPE_CHECKING:
@@ -44,47 +47,51 @@ class RecordedTurningPointSearch:
         self._worlds_max, self._end_s = worlds_max, time.monotonic() + limit_s
         self.complete = True
 
-    def first_lost(self, earliest: int, last: int) -> int:
-        """Return the first moment from ``earliest`` on at which the violation in step ``last`` was unavoidable."""
-        lost = last
-        while lost > earliest and last - lost < NEAR:
-            if not self._is_lost(lost - 1):
-                return lost
+    def first_lost(self, moments: Sequence[int]) -> int:
+        """Return the first of ``moments`` at which the violation was unavoidable. It is present in the last one."""
+        lost = len(moments) - 1
+        while lost > 0 and len(moments) - lost <= NEAR:
+            if not self._is_lost(moments[lost - 1]):
+                return moments[lost]
             lost -= 1
-        avoidable = earliest - 1
-        while lost - avoidable > 1:
-            middle = (avoidable + lost) // 2
-            avoidable, lost = (avoidable, middle) if self._is_lost(middle) else (middle, lost)
-        return lost
+        return moments[bisect_left(moments, True, hi=lost, key=self._is_lost)]
 
     def first_fatal(self, first: int, last: int) -> int:
-        """Return the first step from ``first`` on that causes the violation however long it is delayed, or ``last``."""
+        """Return the first delivery from step ``first`` on that the violation needs, or ``last`` if there is none.
+
+        The violation is already unavoidable, so every step is followed by it, even an unrelated heartbeat.
+        """
         for number in range(first, min(last, first + NEAR)):
-            if self._is_lost(number - 1, self._repeated.steps[number - 1]):
+            step = self._repeated.steps[number - 1]
+            if step.kind == MESSAGE and self._is_lost(number - 1, step):
                 return number
         return last
 
     def _is_lost(self, moment: int, given: RecordedStep | None = None) -> bool:
         """Return whether the violation is unavoidable after the first ``moment`` steps of the recording.
 
-        If ``given`` is a recorded step, return instead whether taking it from there makes the violation unavoidable,
-        however long it is delayed.
+        If ``given`` is a recorded delivery, return instead whether it makes the violation unavoidable however long it
+        is delayed, whereas the loss of its message would not.
         """
         config = self._setup(moment)
         if config is None:
-            return True
+            return given is None
 
         def look() -> bool:
-            rules = config.rules(NETWORKS_OF[config.channels], Budget(timers=1))
+            rules = config.rules(NETWORKS_OF[config.channels], Budget())
             world = rules.first()
             futures = RecoverabilitySearch(rules, config.spec.always, False, self._worlds_max, self._end_s)
+
+            def is_lost(state: GlobalState) -> bool:
+                proven = futures.is_lost(state)
+                return futures.seems_lost(state) if proven is None else proven
+
             if given is None:
-                lost = futures.is_lost(world)
-                if lost is None:
-                    lost = futures.seems_lost(world)
+                lost = is_lost(world)
             else:
                 step = _step_of(rules, world, given)
-                lost = step is not None and futures.is_fatal(world, step)
+                is_needed = step is not None and not is_lost(rules.after(world, step._replace(kind="lose")))
+                lost = step is not None and is_needed and futures.is_fatal(world, step)
             self.complete = self.complete and not (lost and futures.is_over())
             return lost
 
@@ -101,7 +108,7 @@ class RecordedTurningPointSearch:
         cluster.deliver_replies()
         members = {name: program for name, program in cluster.original_programs().items() if name in cluster.nodes}
         if gone := sorted(_involved_nodes(cluster) - members.keys()):
-            raise _refusal(f"the run depends on {gone[0]}, which is no longer a node of the cluster")
+            raise _refusal(f"the run depends on {gone[0]}, which is not a node of the cluster after step {moment}")
         asks: dict[str, list[Any]] = {}
         for request in repeated.recording.asked:
             is_later = request.invoked_s > cluster.sim.now
@@ -117,34 +124,32 @@ class RecordedTurningPointSearch:
 
 
 def _involved_nodes(cluster: RecordedCluster) -> set[str]:
-    """Return the nodes that appear in the cluster's history, its deliveries and its messages in flight."""
+    """Return the nodes that appear as peers, or in the cluster's history, deliveries or messages in flight."""
     asked = {operation.argument["node"] for operation in cluster.history}
     delivered = {delivery.node for delivery in cluster.deliveries}
-    return asked | delivered | {node for message in cluster.under_way() for node in message[:2]}
+    peers = {peer for driver in cluster.drivers().values() for peer in driver.core.peers}
+    return asked | delivered | peers | {node for message in cluster.under_way() for node in message[:2]}
 
 
 def _refusal(why: str) -> BadRequest:
     return BadRequest(f"the turning point of this run cannot be found: {why}")
 
 
-def _last_membership_change(steps: list[RecordedStep]) -> int:
-    """Return the number of the last step in which a node first appears or learns of a change of its peers."""
-    first = {step.node: number for number, step in reversed([*enumerate(steps, 1)])}
-    return max(*first.values(), *(number for number, step in enumerate(steps, 1) if step.kind == MET), 0)
+def _violating_step(repeated: RecordingReplay, broken_at: int) -> int:
+    """Return the step that completes the violation. A client may receive the reply of that step several steps later."""
+    replied = repeated.cluster.reply_steps
+    steps = [replied.get(fact.id) if isinstance(fact, Operation) else None for fact in repeated.about]
+    return min(broken_at, max((broken_at if step is None else step for step in steps), default=broken_at))
 
 
 def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | None:
-    """Return the model checker's step in ``world`` for a recorded message delivery or timer expiry, or None."""
+    """Return the model checker's step in ``world`` for a recorded message delivery, or None."""
     names, messages = rules.nodes.names, rules.nodes.messages
     for step in rules.steps(world):
-        if names[step.node] != given.node or step.cut:
-            continue
-        if given.kind == MESSAGE and step.kind == "message":
+        if step.kind == "message" and names[step.node] == given.node:
             message = messages[step.what]
             if (names[message.sender], message.data) == (given.what[0], given.what[2]):
                 return step
-        elif given.kind == TIMER and step.kind == "timer" and step.what == timer_of(given.what[0]):
-            return step
     return None
 
 
@@ -157,19 +162,23 @@ def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float)
     if not last or not violation:
         advice = repeated.reason or "name another check"
         raise BadRequest(f"nothing is wrong in this run, as far as this check can tell: {advice}")
-    earliest = _last_membership_change(repeated.steps[:last])
+    last = _violating_step(repeated, last)
+    steps, membership = repeated.steps, repeated.cluster.membership
+    earliest = min(last, max(membership.first_step[name] for name in membership.founders))
     moments = RecordedTurningPointSearch(repeated, worlds_max, limit_s)
-    step = lost = moments.first_lost(earliest, last)
-    if lost == earliest:
-        if not all(one.kind == BEGUN and one.what[0] == 1 for one in repeated.steps[:earliest]):
-            raise _refusal(
-                f"the violation was already unavoidable after step {earliest} ({repeated.steps[earliest - 1]}), and "
-                "the model checker cannot start before all nodes have joined or left"
-            )
-        if last == earliest:
+    step = lost = moments.first_lost(
+        [*(n for n in range(earliest, last) if not {n, n + 1} <= membership.changes), last]
+    )
+    if all(one.kind == MET or (one.kind == BEGUN and one.what[0] == 1) for one in steps[:lost]):
+        if lost == last:
             return TurningPoint(0, "", "", "", 0, "", 0, violation, True, picture=repeated.space_time)
-        step, lost = moments.first_fatal(earliest + 1, last), 0
-    elif repeated.steps[lost - 1].kind == REQUEST:
+        step, lost = moments.first_fatal(lost + 1, last), 0
+    elif lost in membership.changes:
+        raise _refusal(
+            f"the violation was unavoidable after step {lost} ({steps[lost - 1]}), and the model checker cannot "
+            "examine how nodes join or leave"
+        )
+    elif steps[lost - 1].kind == REQUEST:
         step = moments.first_fatal(lost, last)
     recorded = repeated.steps[step - 1]
     return TurningPoint(

@@ -12,6 +12,7 @@ class Door:
         self.request, self.consents = request, set()
         for peer in self.me.peers:
             self.me.send(peer, "ask")
+        return None
 
     def on_message(self, sender, message):
         if message == "ask":

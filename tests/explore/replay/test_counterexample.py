@@ -32,8 +32,8 @@ ASKED_FOR = {
         Copies, 2, ask=WRITE_AND_READ, check=Delivered(nobody_delivers)
     ),
     "the invariant one_guest: pass always=": gs.Specification(Seat, ask=BOOK, always=one_guest),
-    "the initial value .*: pass initial=": gs.Specification(
-        Copies, 1, ask={"n1": ["read"]}, check="register", initial=Fraction(1, 3)
+    "the initial value .*: pass check= and initial=": gs.Specification(
+        Copies, 1, ask={"n1": ["read"]}, check=Cell, initial=Fraction(1, 3)
     ),
 }
 

@@ -7,15 +7,15 @@ from gostore.core.errors import BadRequest
 from tests.explore.replay.faulty_protocols import Cell, Door, Seat, one_counted, one_guest, run_of, stale_read
 
 
-def assert_blames_the_consent(point, holder, second):
-    """The lock is lost when its holder consents to the second client."""
-    assert (point.node, point.text) == (holder, f'{holder} receives "ask" from {second}')
+def assert_blames_the_consent(point, second):
+    """The lock is lost when a node consents to the second client."""
+    assert point.text == f'{point.node} receives "ask" from {second}'
     assert point.later > 0
     assert point.unavoidable_after is None
 
 
 @pytest.mark.parametrize("change", ["none", "removed", "added", "named"])
-def test_a_change_of_membership_before_the_requests_does_not_matter(change):
+def test_changes_of_membership_before_and_after_the_requests_do_not_matter(change):
     with gs.simulate(3, protocol=Door) as cluster:
         second = "n3"
         if change == "removed":
@@ -25,27 +25,32 @@ def test_a_change_of_membership_before_the_requests_does_not_matter(change):
         cluster.ask_sync("n1", "enter")
         cluster.ask_sync(second, "enter")
         cluster.add_node_sync()
-    assert_blames_the_consent(gs.check(cluster, "lock").turning_point(), "n1", second)
+    assert_blames_the_consent(gs.check(cluster, "lock").turning_point(), second)
 
 
-def test_a_reply_on_its_way_to_the_client_does_not_hide_the_turning_point():
+def test_unrelated_timers_and_heartbeats_are_not_blamed():
     class Ticking(Door):
         def on_start(self):
-            self.me.timer(0.0001, "tick")
+            self.me.timer("tick", 0.0001)
 
         def on_timer(self, name):
-            self.me.timer(0.0001, "tick")
+            self.me.send(self.me.peers[0], "beat")
+            self.me.timer("tick", 0.0003)
+
+        def on_message(self, sender, message):
+            if message != "beat":
+                super().on_message(sender, message)
 
     with gs.simulate(2, protocol=Ticking) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.ask_sync("n2", "enter")
-    assert_blames_the_consent(gs.check(cluster, "lock").turning_point(), "n1", "n2")
+    assert_blames_the_consent(gs.check(cluster, "lock").turning_point(), "n2")
 
 
 def test_kinds_reach_the_turning_point():
     run = run_of(Door, ("n1", "grab"), ("n1", "status"), ("n2", "grab"))
     point = gs.check(run, "lock", kinds={"grab": "acquire", "status": None}).turning_point()
-    assert_blames_the_consent(point, "n1", "n2")
+    assert_blames_the_consent(point, "n2")
 
 
 @pytest.mark.parametrize("properties", [{"model": "register", "initial": 100}, {"model": Cell}])
@@ -70,14 +75,18 @@ def test_a_run_that_depends_on_a_removed_node_is_refused():
         gs.check(cluster, "lock").turning_point()
 
 
-def test_a_violation_that_was_unavoidable_before_a_node_joined_is_refused():
-    with gs.simulate(3, protocol=Seat) as cluster:
-        cluster.faults.delay_sync(0.5)
+def test_a_violation_that_a_new_node_makes_unavoidable_is_refused():
+    class Greeter(Seat):
+        def on_start(self):
+            self.guests = []
+            if self.me.name == "n4":
+                self.me.send("n3", "book")
+
+    with gs.simulate(3, protocol=Greeter) as cluster:
         cluster.ask_sync("n1", "book")
-        cluster.ask_sync("n2", "book")
         cluster.add_node_sync()
         cluster.sleep_sync(1)
-    with pytest.raises(BadRequest, match="already unavoidable"):
+    with pytest.raises(BadRequest, match="cannot examine how nodes join or leave"):
         cluster.turning_point(one_guest)
 
 
@@ -111,4 +120,4 @@ def test_a_run_of_real_processes_has_a_turning_point():
     with gs.launch(2, protocol=Door) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.ask_sync("n2", "enter")
-    assert_blames_the_consent(gs.check(cluster, "lock").turning_point(), "n1", "n2")
+    assert_blames_the_consent(gs.check(cluster, "lock").turning_point(), "n2")

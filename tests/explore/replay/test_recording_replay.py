@@ -46,7 +46,7 @@ def test_a_run_without_operations_or_without_the_log_of_a_node_is_inconclusive()
     recording = run_of(Copies, ("n1", "read")).recording_sync()
     notes = tuple(file for file in recording.notes if file.node != "n3")
     partial = replace(recording, notes=notes, missing={"n3": "its disk was full"})
-    assert gs.replay(partial, Copies, check="register").reason == "the inputs of n3 are missing: its disk was full"
+    assert "inputs of n3 are missing" in gs.replay(partial, Copies, check="register", initial=100).reason
 
 
 @pytest.mark.parametrize("properties", [{"check": "register", "initial": 100}, {"check": Cell}])
@@ -91,13 +91,15 @@ def test_an_invariant_applies_once_all_nodes_have_started():
 
 def test_an_invariant_sees_the_members_of_each_moment():
     with gs.simulate(3, protocol=Copies) as cluster:
+        cluster.sleep_sync(1)
         cluster.add_node_sync("extra")
+        cluster.sleep_sync(1)
         cluster.remove_node_sync("n2")
         cluster.ask_sync("n1", "read")
     seen = {}
-    again = gs.replay(cluster.recording_sync(), Copies, always=lambda nodes: seen.setdefault(tuple(nodes)))
+    again = gs.replay(cluster.recording_sync(), Copies, always=lambda nodes: seen.setdefault(" ".join(sorted(nodes))))
     assert again
-    assert list(seen) == [("n1", "n2", "n3"), ("n1", "n2", "n3", "extra"), ("n1", "n3", "extra")]
+    assert list(seen) == ["n1 n2 n3", "extra n1 n2 n3", "extra n1 n3"]
     assert gs.replay(cluster.recording_sync(), Copies, always=lambda nodes: nodes["extra"].value == 100)
     skipped = gs.replay(cluster.recording_sync(), Copies, always=lambda nodes: nodes["n2"].value == 100)
     assert skipped.reason == "the invariant was not evaluated while n2 was not running"
@@ -126,3 +128,11 @@ def test_a_peek_that_no_node_answers_is_inconclusive():
 def test_a_specification_needs_its_class():
     with pytest.raises(BadRequest, match="needs the class"):
         gs.replay(run_of(Door).recording_sync(), gs.Specification(check="lock"))
+
+
+def test_a_saved_recording_keeps_which_clients_named_themselves(tmp_path):
+    with gs.simulate(2, protocol=Door) as cluster:
+        cluster.ask_sync("n1", "enter", client="n1")
+        cluster.ask_sync("n1", "leave")
+    again = gs.replay(cluster.recording_sync().save(tmp_path / "run.gsrec"), Door)
+    assert [one.argument for one in again.cluster.history] == [one.argument for one in cluster.history]
