@@ -72,14 +72,12 @@ class SearchCoverage:
         return "no message changes anything" if has_no_effect(self._rules) else ""
 
     def agreement_scope(self) -> str:
-        """Say which executions or nodes the check of agreement has left out, although it holds in the others."""
-        if not isinstance(self._monitor, AgreementMonitor) or not self._observed.delivered:
+        """Say to which nodes and executions the check for a missing delivery was limited."""
+        if not isinstance(self._monitor, AgreementMonitor):
             return ""
-        if self._monitor.open_difference(()):
-            return "nodes differ at times, so agreement was evaluated only at the end of executions without loss"
-        delivering = {node for known in self._observed.deliveries for node, _ in known}
-        silent = [name for node, name in enumerate(self._config.names) if node not in delivering]
-        return f"{silent[0]} never delivers anything, and only nodes that deliver were compared" if silent else ""
+        scope = "only executions without loss and power cuts were checked for a node that misses a value"
+        silent = [name for node, name in enumerate(self._config.names) if node not in self._observed.learners]
+        return f"nodes that never deliver are exempt ({', '.join(silent)}), and {scope}" if silent else scope
 
     def _requests(self) -> Iterator[tuple[int, PlannedRequest]]:
         for client, asks in enumerate(self._config.asks):
@@ -148,4 +146,9 @@ class SearchCoverage:
             return f"at times {difference}, and whether it catches up is not evaluated after a power cut"
         if difference := self._monitor.open_difference(self._observed.quiescent):
             return f"at times {difference}, and no such execution comes to an end at which agreement can be evaluated"
+        if not self._observed.quiescent:
+            return (
+                "no execution ends without loss and power cuts, so it was not evaluated whether every node delivers; "
+                "check='consensus' does not require that"
+            )
         return ""

@@ -7,6 +7,8 @@ from copy import copy
 from typing import TYPE_CHECKING
 
 from gostore.check.history import History, Operation, Outcome
+from gostore.check.request_mapping import as_model, client_of
+from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Walk
 from gostore.explore.model.clients import REQUESTS_MAX, InitialHistory
@@ -18,15 +20,29 @@ if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
 
-def earlier_requests(cluster: SimProtocolCluster, names: Sequence[str], first: int) -> dict[int, PlannedRequest]:
-    """Return the requests that the simulation's clients have sent so far, numbered from ``first``."""
+def earlier_requests(
+    cluster: SimProtocolCluster, names: Sequence[str], first: int, spec: Specification | None = None
+) -> dict[int, PlannedRequest]:
+    """Return the requests that the simulation's clients have sent so far, numbered from ``first``.
+
+    Raises :class:`ConfigError` for a request to a node that has since been removed.
+    """
+    clients = {operation.id: str(operation.process) for operation in cluster.history}
+    if spec is not None and spec.check == "lock":  # identify the holder as ``gs.check`` does
+        clients |= {operation.id: client_of(operation) for operation in as_model(cluster.history, "lock", spec.kinds)}
     return {
         first + operation.id: PlannedRequest(
-            str(operation.process), names.index(operation.argument["node"]), operation.kind,
+            clients[operation.id], _index_of(operation.argument["node"], names), operation.kind,
             tuple(operation.argument["args"]),
         )
         for operation in cluster.history
     }  # fmt: skip
+
+
+def _index_of(node: str, names: Sequence[str]) -> int:
+    if node not in names:
+        raise ConfigError(f"start: {node} took part in the run but has been removed; start before its removal")
+    return names.index(node)
 
 
 def summarize_initial_history(
@@ -51,11 +67,13 @@ def summarize_initial_history(
     earlier = judge.tolerant() if isinstance(judge, AgreementMonitor) else judge
     for delivery in cluster.deliveries:
         judge.observed.delivered = True
-        known = earlier.delivered(known, names.index(delivery.node), pack(delivery.value))
+        known = earlier.delivered(known, _index_of(delivery.node, names), pack(delivery.value))
         if isinstance(known, Rejection):
             raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
-    if earlier is not judge:
+    if isinstance(judge, AgreementMonitor):
+        judge.late_nodes = frozenset(cluster.late_nodes)
         judge.observed.deliveries.add(known)
+        judge.observed.learners.update(dict(known))
     still_open = {number: first + operation for number, operation in cluster.open_requests().items()}
     calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
     waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}
@@ -78,10 +96,9 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
         if step.kind == "request":
             number = clients.request(front, step.what)
             client, node, kind, args = clients.asks[step.what][number % REQUESTS_MAX]
-            argument = {"node": rules.nodes.names[node], "args": list(args)}
+            argument = {"node": rules.nodes.names[node], "args": list(args), "named": True}
             pending[number] = history.invoke(client, kind, None, argument)
-        outcome = rules.outcome(walk.world, step)
-        for number, ok, data in (outcome.cuts[step.cut - 1] if step.cut else outcome).told.replies:
+        for number, ok, data in rules.effects(walk.world, step)[0].told.replies:
             if number in pending:
                 (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data))
     return history

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check.api import check as judged_history
-from gostore.core.verdict import CheckCoverage
+from gostore.core.verdict import VIOLATED, CheckCoverage
 from gostore.explore.counterexample_token import (
     Token,
     describe_steps,
@@ -17,7 +17,7 @@ from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
-from gostore.explore.model.monitors import LinearizabilityMonitor
+from gostore.explore.model.monitors import DeliveryMonitor, LinearizabilityMonitor
 from gostore.explore.result import Exploration
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Search
@@ -61,9 +61,8 @@ class SearchReport:
         sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self.worlds:,} worlds, complete."
         if rules.nodes.answers.used:
             sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
-        if (
-            warning := never or ("" if reason else coverage.agreement_scope()) or coverage.ignored_messages()
-        ) and warning not in reason:
+        warning = never or ("" if reason else coverage.agreement_scope()) or coverage.ignored_messages()
+        if warning not in reason:
             sentence += f" But {warning}."
         checked = self._checked(coverage.properties(), {"duplicates": _DUPLICATES[covered]})
         # A larger timer budget might allow a reply.
@@ -126,25 +125,25 @@ class SearchReport:
 
     def violation(self, rules: Rules, failure: Failure) -> Exploration:
         """Build the result that reports a counterexample."""
-        worlds = self.worlds
-        config, violation = self.config, failure.what
-        result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), worlds, False, violation)
-        violated = {"always": config.spec.invariant_name, "failed": NO_EXCEPTION}.get(
-            failure.kind, config.spec.check_name
-        )
+        config, spec, violation = self.config, self.config.spec, failure.what
+        result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), self.worlds, False, violation)
+        violated = {"always": spec.invariant_name, "failed": NO_EXCEPTION}.get(failure.kind, spec.check_name)
         properties = dict.fromkeys((violated, *SearchCoverage(config, rules).properties()))
-        result.spec, result.checked = config.spec, self._checked(tuple(properties), {})
-        result._setup, result._always = config, self.config.spec.always
+        result.spec, result.checked = spec, self._checked(tuple(properties), {})
+        result._setup, result._always = config, spec.always
         token = Token.of(config, rules, failure.steps, failure.what, failure.kind)
         if config.start is None:
             result._token = token
-            if failure.kind == "check":  # the check of a complete history gives the best description
+            # The check of a complete history gives the best description.
+            if failure.kind == "check" or (
+                failure.kind == "waits" and isinstance(rules.clients.judge, DeliveryMonitor)
+            ):
                 result.found = result.sentence = result.replay().violation or violation
         else:
             result._later = token
-            result.continued = JournalContinuation(config.start, rules, failure, self.config.spec.always, config.peek)
+            result.continued = JournalContinuation(config.start, rules, failure, spec.always, config.peek)
             if failure.kind == "check" and isinstance(rules.clients.judge, LinearizabilityMonitor):
                 history = history_after(config.start, rules, failure.steps)
-                judged = judged_history(history, config.check, initial=config.spec.initial, kinds=config.spec.kinds)
-                result.found = result.sentence = judged.sentence
+                judged = judged_history(history, config.check, initial=spec.initial, kinds=spec.kinds)
+                result.found = result.sentence = judged.sentence if judged.outcome == VIOLATED else violation
         return result

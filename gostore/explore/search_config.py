@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
-from gostore.explore.model.agreement import AgreementRules, TransientConflict
+from gostore.explore.model.agreement import AgreementRules
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
-from gostore.explore.model.observations import Observations
+from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.protocol import prepare, programs
 from gostore.protocol.class_loading import Runnable
@@ -66,7 +66,7 @@ class Setup:
             before = InitialHistory(judge.first)
         else:
             others = len(self.asks) * REQUESTS_MAX
-            judge = self._monitor(numbered | earlier_requests(self.start, names, others))
+            judge = self._monitor(numbered | earlier_requests(self.start, names, others, self.spec))
             before = summarize_initial_history(judge, self.start, names, others)
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
@@ -88,7 +88,7 @@ class Setup:
         for _ in range(PARTS_MAX):
             try:
                 return work()
-            except TransientConflict:
+            except AssumptionRevised:
                 continue
             except HiddenStateFound as error:
                 self.parts.add(error)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 import gostore as gs
@@ -36,8 +38,14 @@ class TryLock:
     taken = False
 
     def on_request(self, request):
+        if request.kind == "status":
+            return self.taken
         before, self.taken = self.taken, request.kind == "enter"
         return before != self.taken
+
+
+async def gather(*requests):
+    return await asyncio.gather(*requests)
 
 
 def anything_goes(nodes):
@@ -148,6 +156,17 @@ def test_only_the_holder_may_release_a_lock():
     visit = ["enter", "leave"]
     assert gs.explore(TryLock, 1, ask={"n1": visit * 2}, check="lock")
     assert gs.explore(TryLock, 1, ask={"n1": visit, "n1/2": visit}, check="lock").outcome == "violated"
+
+
+def test_unnamed_clients_before_the_start_share_a_lock_as_in_a_check():
+    with gs.simulate(1, protocol=TryLock) as cluster:
+        cluster.run(gather(cluster.ask("n1", "status"), cluster.ask("n1", "enter")))
+        assert [operation.process for operation in cluster.history] == ["n1", "n1/2"]
+        assert cluster.ask_sync("n1", "leave")
+        assert gs.check(cluster, "lock", kinds={"status": None})
+        assert gs.explore(
+            TryLock, 1, ask={"n1": ["enter", "leave"]}, check="lock", kinds={"status": None}, start=cluster
+        )
 
 
 def test_invalid_specifications_are_refused():

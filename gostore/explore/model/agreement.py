@@ -1,7 +1,7 @@
 """The safety part of the property "agreement": two nodes have decided differently, and will not agree later.
 
-Agreement requires that all nodes that deliver anything deliver the same values. A node may lag behind, so in general
-this can only be judged at the end of an execution. But timers and power cuts keep many executions from ever ending.
+Agreement requires that all learners deliver the same set of values; a *learner* is a node that delivers a value in any
+execution. A node may lag behind, so in general this can only be judged at the end of an execution without faults.
 
 Two nodes *conflict* if each has delivered a value that the other has not. In consensus, a conflict is the violation,
 and it can be detected in every state. In a broadcast with two senders, it is normal and disappears when the messages
@@ -20,7 +20,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import AgreementMonitor
-from gostore.explore.model.object_states import HiddenStateFound
+from gostore.explore.model.observations import AssumptionRevised
 
 CONTINUATIONS: Final = 4
 """The number of random continuations in which a conflict must last."""
@@ -30,10 +30,6 @@ CONTINUATION_STEPS: Final = 1_000
 
 TIMER_EVERY: Final = 20
 """A timer may overtake messages only in every so many steps, so that timeouts neither starve nor prevent progress."""
-
-
-class TransientConflict(HiddenStateFound):
-    """Raised when a conflict turns out to disappear. Rules that are built afterwards tolerate conflicts."""
 
 
 class _TolerantClients(Clients):
@@ -76,13 +72,13 @@ class AgreementRules(Rules):
         return Rules(self.nodes, clients, network, budget, self._peek, self._start)
 
     def _lasting_conflict(self, world: GlobalState) -> str:
-        """Describe the conflict in ``world``, or return "". Raises :class:`TransientConflict` if it disappears."""
+        """Describe the conflict in ``world``, or return "". Raises :class:`AssumptionRevised` if it disappears."""
         observed = self._monitor.observed
         conflict = self._monitor.conflict(self.clients.fronts[world.clients].known)
         if conflict and observed.conflicts_last is None:
             observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
         if conflict and not observed.conflicts_last:
-            raise TransientConflict(("", "agreement"))
+            raise AssumptionRevised
         return conflict
 
     def _lasts(self, world: GlobalState, seed: int) -> bool:

@@ -16,14 +16,14 @@ from itertools import combinations
 from typing import Any, Final, NamedTuple
 
 from gostore.check.custom_model import CustomModel
-from gostore.check.deliveries import CHECKS, Delivered
+from gostore.check.deliveries import CHECKS, Delivered, agreement
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, BuiltinModel, Call, FrozenValue, Model, State, freeze, model_named
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import NAMES, as_model
 from gostore.core.errors import BadRequest
-from gostore.explore.model.observations import DeliveryState, Observations
+from gostore.explore.model.observations import AssumptionRevised, DeliveryState, Observations
 from gostore.protocol.values import short, unpack
 
 WAITS: Final = "waits for the answer to"
@@ -238,7 +238,7 @@ def _operations(
     """Convert the requests to operations of ``model``, by number. Raises :class:`BadRequest` for an unknown one."""
     history = History(REQUESTS)
     numbers = {
-        history.invoke(ask.client, ask.kind, None, {"node": ask.node, "args": list(ask.args)}).id: number
+        history.invoke(ask.client, ask.kind, None, {"node": ask.node, "args": list(ask.args), "named": True}).id: number
         for number, ask in asks.items()
     }
     return {numbers[operation.id]: operation for operation in as_model(history, model, kinds)}
@@ -267,9 +267,12 @@ class DeliveryMonitor(PropertyMonitor):
         """Describe a violation that no later delivery can undo, or return ""."""
         return self._judge(known)
 
+    def _deliveries(self, known: DeliveryState) -> list[_Delivery]:
+        return [_Delivery(self._names[node], unpack(data)) for node, values in known for data in values]
+
     def _judge(self, known: DeliveryState) -> str:
         if known not in self._judged:
-            delivered = [_Delivery(self._names[node], unpack(data)) for node, values in known for data in values]
+            delivered = self._deliveries(known)
             if isinstance(self._check, Delivered):
                 self._judged[known] = self._check(delivered)
             else:
@@ -289,6 +292,9 @@ class AgreementMonitor(DeliveryMonitor):
     def __init__(self, names: list[str], observed: Observations | None = None) -> None:
         super().__init__("agreement", names, observed)
         self.rejects_conflicts = self.observed.conflicts_last is not False
+        self.late_nodes: Collection[str] = ()
+        """The nodes that joined or restarted before the search. They need not deliver anything."""
+        self._at_end: dict[DeliveryState, str] = {}
 
     def tolerant(self) -> AgreementMonitor:
         """Return a monitor that tolerates conflicts, and whose observations do not count for the search."""
@@ -296,6 +302,10 @@ class AgreementMonitor(DeliveryMonitor):
 
     def _violation(self, known: DeliveryState) -> str:
         self.observed.deliveries.add(known)
+        if new_learners := dict(known).keys() - self.observed.learners:
+            self.observed.learners |= new_learners
+            if any(self._at_end):  # earlier ends with a delivery were judged without these nodes
+                raise AssumptionRevised
         return self.conflict(known) if self.rejects_conflicts else ""
 
     def conflict(self, known: DeliveryState) -> str:
@@ -309,11 +319,17 @@ class AgreementMonitor(DeliveryMonitor):
         return all(values <= later[node] for values in earlier.values() for node in earlier)
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
+        """Describe a learner that lacks a value, or return "". No node has crashed in such an execution."""
         self.observed.quiescent.add(known)
-        return self._judge(known)
+        if known not in self._at_end:
+            due = {node for node in self.observed.learners if self._names[node] not in self.late_nodes}
+            correct = [self._names[node] for node in sorted(due | dict(known).keys())]
+            violation = agreement(self._deliveries(known), correct)
+            self._at_end[known] = violation.text if violation else ""
+        return self._at_end[known]
 
     def open_difference(self, ends: Collection[DeliveryState]) -> str:
-        """Describe an observed difference between nodes that none of the final states ``ends`` resolves; else ""."""
+        """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""
         agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._judge(end)}
         for known in sorted(self.observed.deliveries):
             if difference := self._judge(known):

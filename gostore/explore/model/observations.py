@@ -4,8 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from gostore.explore.model.object_states import HiddenStateFound
+
 DeliveryState = tuple[tuple[int, tuple[bytes, ...]], ...]
 """The deliveries of an execution so far: (index of a node, its packed values in order), sorted by node."""
+
+
+class AssumptionRevised(HiddenStateFound):
+    """Raised when an observation changes how a monitor must judge states that it has seen. The search restarts."""
+
+    def __init__(self) -> None:
+        super().__init__(("", "observations"))
 
 
 @dataclass(slots=True)
@@ -22,6 +31,8 @@ class Observations:
     """The states that the check of agreement has reached."""
     quiescent: set[DeliveryState] = field(default_factory=set)
     """Those of ``deliveries`` in which an execution ended."""
+    learners: set[int] = field(default_factory=set)
+    """The nodes that have delivered a value. Agreement does not apply to the others, such as the acceptors of Paxos."""
     conflicts_last: bool | None = None
     """Whether nodes whose deliveries conflict fail to agree later; None until the first conflict occurs.
 

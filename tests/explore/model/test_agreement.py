@@ -39,6 +39,14 @@ class DurableArbiter(Arbiter):
         return chosen
 
 
+class ForgetfulArbiter(DurableArbiter):
+    """It answers only the proposal that it has chosen, so the other node never learns the decision."""
+
+    def on_message(self, sender, value):
+        if self.me.name != "n1" or self.choose(value) == value:
+            DurableArbiter.on_message(self, sender, value)
+
+
 class Ticking:
     """Adds a periodic timer that counts, so that no execution ends and no state repeats."""
 
@@ -114,7 +122,14 @@ def test_different_decisions_are_found_despite_timers_and_crashes(protocol, cras
 def test_right_consensus_holds_with_crashes(check):
     result = gs.explore(DurableArbiter, 3, ask=PROPOSALS, check=check, crashes=1)
     assert result
-    assert ("n1 never delivers anything" in result.sentence) == (check == "agreement")
+    assert ("nodes that never deliver are exempt (n1)" in result.sentence) == (check == "agreement")
+
+
+def test_a_learner_that_delivers_nothing_violates_agreement_but_not_consensus():
+    result = gs.explore(ForgetfulArbiter, 3, ask=PROPOSALS, check="agreement")
+    assert result.found.endswith("did not")
+    assert result.replay().outcome == "violated"
+    assert gs.explore(ForgetfulArbiter, 3, ask=PROPOSALS, check="consensus", crashes=1)
 
 
 @pytest.mark.parametrize("channels", ["lossy", "fifo"])
@@ -124,7 +139,7 @@ def test_right_consensus_holds_with_crashes(check):
 def test_a_broadcast_may_pass_through_a_conflict(protocol, ask, channels):
     result = gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
     assert result
-    assert "only at the end of executions without loss" in result.sentence
+    assert "only executions without loss and power cuts" in result.sentence
 
 
 def search_from_a_conflict(protocol):
@@ -154,7 +169,15 @@ def test_a_broadcast_is_not_judged_after_a_power_cut():
     assert "after a power cut" in result.reason
 
 
-def test_a_broadcast_is_not_judged_if_no_execution_ends():
-    result = gs.explore(LateBroadcast, 2, ask=TWO_SENDERS, check="agreement", timers=1)
+@pytest.mark.parametrize(
+    ("ask", "reason"),
+    [({"n2": [("say", "a"), ("say", "b")]}, "comes to an end"), ({"n1": [("say", "a")]}, "every node")],
+)
+def test_a_broadcast_is_not_judged_after_a_loss(ask, reason):
+    with gs.simulate(2, protocol=Broadcast) as cluster:
+        cluster.run(cluster.faults.loss(1.0))
+        cluster.ask_sync("n1", "say", "a")
+        cluster.sleep_sync(1)
+        result = gs.explore(Broadcast, 2, ask=ask, check="agreement", start=cluster)
     assert result.outcome == "inconclusive"
-    assert "comes to an end" in result.reason
+    assert reason in result.reason
