@@ -12,7 +12,18 @@ from typing import Any, Final, NoReturn
 
 import click
 
-from gostore.cli.common import FILE, FOLDER, INPUT_FILE, INTERRUPTED, command, print_json, say, seed_option, wants_json
+from gostore.cli.common import (
+    FILE,
+    FOLDER,
+    INPUT_FILE,
+    INTERRUPTED,
+    checking_command,
+    command,
+    print_json,
+    say,
+    seed_option,
+    wants_json,
+)
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.system.extras import how_to_install
 
@@ -109,7 +120,7 @@ def lab_run(name: str, folder: str | None) -> None:
 @labs_option
 @seed_option
 @seeds_option
-@command
+@checking_command
 def lab_grade(
     name: str, files: tuple[Path, ...], reference: bool, program: str | None, schedules: bool, jobs: int,
     table: Path | None, gradescope: Path | None, junit: Path | None, moodle: Path | None, gradebook: Path | None,
@@ -117,8 +128,8 @@ def lab_grade(
 ) -> None:  # fmt: skip
     """Grade FILES: notebooks, Python files, or folders of them.
 
-    The exit status is 0 if all get full marks. After Ctrl-C, the output files contain the submissions that were graded
-    so far.
+    The exit status is 0 if all get full marks, 1 if not, and 2 for a usage error. After Ctrl-C, the output files
+    contain the submissions that were graded so far.
     """
     from gostore.lab import reports
     from gostore.lab.grading.break_it import schedules_lab
@@ -264,9 +275,9 @@ def _grade_program(entry: Any, command: str, seed: int, seeds: int | None) -> No
 def _show(row: Any, reports: Any) -> None:
     for outcome in row.grade.checks:
         value = f"   ({outcome.value:g})" if outcome.value is not None else ""
-        mark = "ok  " if not outcome.message else "FAIL"
+        mark = "ok  " if outcome else "FAIL" if outcome.message else "part"
         click.echo(f"{mark} {outcome.points}/{outcome.points_max}  {outcome.name.replace('_', ' ')}{value}")
-        if outcome.message:
+        if outcome.told:
             click.echo("\n".join(f"     {line}" for line in reports.feedback(outcome).splitlines()))
     for remark in row.grade.remarks:
         click.echo(f"note: {remark}")
@@ -282,9 +293,13 @@ def _show(row: Any, reports: Any) -> None:
 @labs_option
 @seed_option
 @seeds_option
-@command
+@checking_command
 def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, seed: int, seeds: int | None) -> None:
-    """Validate a lab: its solutions must pass, and each of its known wrong solutions must fail the intended check."""
+    """Validate a lab: its solutions must pass, and each of its known wrong solutions must fail the intended check.
+
+    It also lists the checks that are inconclusive for a solution, such as a search that stops at its limit. The exit
+    status is 0 if the lab is valid, 1 if not, and 2 for a usage error.
+    """
     from dataclasses import asdict
 
     from gostore.lab import proof
@@ -295,13 +310,19 @@ def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, see
     if mutants:
         _try_mutants(entry)
     result = proof.prove(entry, seed=seed, seeds=seeds, mistakes=not solutions, say=say)
-    for line in (*proof.report(result), *([] if solutions else check_starter_notebook(entry))):
+    inconclusive = list(proof.inconclusive_checks(result))
+    for line in (*inconclusive, *proof.report(result), *([] if solutions else check_starter_notebook(entry))):
         click.echo(line)
     caught = sum(mistake.caught for mistake in result.mistakes)
     mistakes = "" if solutions else f"; {caught} of {len(result.mistakes)} mistakes caught as intended"
     full = f"{sum(result.solutions.values())} of {len(result.solutions)} solutions have full marks"
-    click.echo(f"{entry.name}: {result.seeds} seeds; {full}{mistakes}")
-    proof_summary = {**result.solutions, "seeds": result.seeds}
+    partial = f"; inconclusive results: {len(inconclusive)}" if inconclusive else ""
+    click.echo(f"{entry.name}: {result.seeds} seeds; {full}{mistakes}{partial}")
+    checks = {
+        solution: [{"name": check.name, **check.verdict_fields()} for check in results]
+        for solution, results in result.checks.items()
+    }
+    proof_summary = {**result.solutions, "seeds": result.seeds, "checks": checks}
     print_json(proof_summary | {"mistakes": [asdict(mistake) for mistake in result.mistakes]})
     if not result.fine:
         sys.exit(1)

@@ -21,7 +21,17 @@ from typing import TYPE_CHECKING
 from gostore.lazy import callable_package, lazy
 
 if TYPE_CHECKING:
-    from gostore.lab.checks import Check, Wrong, asked, check, last_fault, last_message, request_events, simplest
+    from gostore.lab.checks import (
+        Check,
+        Inconclusive,
+        Wrong,
+        asked,
+        check,
+        last_fault,
+        last_message,
+        request_events,
+        simplest,
+    )
     from gostore.lab.grading.grader import grade
     from gostore.lab.labs import Lab, find_labs, labs_folder, load_lab
     from gostore.lab.proof import prove
@@ -34,6 +44,7 @@ __all__ = [
     "Check",
     "CheckResult",
     "Grade",
+    "Inconclusive",
     "Lab",
     "OpenLab",
     "Wrong",
@@ -56,7 +67,17 @@ __all__ = [
 __getattr__, __dir__ = lazy(
     __name__,
     dict.fromkeys(
-        ("Check", "Wrong", "asked", "check", "last_fault", "last_message", "request_events", "simplest"),
+        (
+            "Check",
+            "Inconclusive",
+            "Wrong",
+            "asked",
+            "check",
+            "last_fault",
+            "last_message",
+            "request_events",
+            "simplest",
+        ),
         "gostore.lab.checks",
     )
     | dict.fromkeys(("CheckResult", "Grade"), "gostore.lab.results")

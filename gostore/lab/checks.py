@@ -1,8 +1,8 @@
 """The API with which a lab's ``checks.py`` declares its checks.
 
 A check is a function of the student's class and a seeded random generator. To fail, it raises ``AssertionError``, or
-:class:`Wrong` to add the time of the failure and a specific hint. It may return a metric, such as messages per entry,
-for the leaderboard.
+:class:`Wrong` to add the time of the failure and a specific hint. If it cannot judge the class, it raises
+:class:`Inconclusive`. It may return a metric, such as messages per entry, for the leaderboard.
 """
 
 from __future__ import annotations
@@ -14,13 +14,15 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from gostore.check.history import Operation
 from gostore.core.events import Event
 from gostore.protocol.values import pack
 
 T = TypeVar("T")
+
+UNANSWERED: Final = "Who should call request.reply(), and what does it wait for?"
 
 CheckFunction = Callable[[Any, Any], Any]
 """A check function. It receives the student's class (see :mod:`gostore.lab.class_under_test`) and a :class:`Draws`."""
@@ -55,6 +57,13 @@ class Wrong(AssertionError):
         self.about = tuple(about)
         self.time_s = max(map(_time_s, self.about), default=None) if time_s is None else time_s
         self.hint = hint
+
+
+class Inconclusive(Wrong):
+    """The failure of a check that could not judge the class. It earns no points, but it shows no violation either.
+
+    ``text`` gives the reason, and ``hint`` the remedy.
+    """
 
 
 def _time_s(fact: Any) -> float:

@@ -2,41 +2,32 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import json
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
-from gostore.core.errors import GoStoreError, PolicyError
+from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource
-from gostore.lab.checks import Draws, Wrong
+from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
+from gostore.lab.evidence import CheckEvidence
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes
-from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.system.browser import IN_TAB
 from gostore.system.cpu_affinity import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.viz.cluster.view_model import plural
 
-if TYPE_CHECKING:
-    from gostore.explore.diagnosis.turning_point import TurningPoint
-
 CALLBACKS_MAX: Final = 100_000
 """The limit on callbacks in one run, which stops message floods. The largest lab's solution needs a fraction of it."""
 
-UNLIMITED_S: Final = 1e9
-
-FUTURES_MAX: Final = 5_000
-"""The number of global states explored to find the step after which a violation was unavoidable."""
-
-UNANSWERED: Final = "Who should call request.reply(), and what does it wait for?"
+TOO_SLOW: Final = "This check did not run. Which of your methods does the most work?"
 
 QUESTION_S: Final = 1e-3
 """The virtual time, in seconds, that passes between two requests to a class that is not a protocol."""
@@ -78,6 +69,10 @@ class Subject:
         """The clusters that the running check has simulated."""
         self.shown = False
         """Whether the clusters will be displayed or replayed. If not, they skip recording their inputs."""
+        self.evidence = CheckEvidence()
+        """What the searches of the running check have covered."""
+        self.withheld: Inconclusive | None = None
+        """The reason why the running check earns no points even if it finds no violation, or None."""
 
     def student(self, hash_seed: int = 0, number: int = 0) -> SandboxProcess:
         """Return the sandbox process with this hash seed, starting it if it is missing or has failed.
@@ -103,11 +98,17 @@ class Subject:
 
     def begin(self) -> None:
         """Prepare the sandbox processes for a new check: drop those that have failed, and reset the others."""
+        self.evidence, self.withheld = CheckEvidence(), None
         for key, student in list(self._students.items()):
             if student.broken:
                 self._drop(key)
             else:
                 student.begin()
+
+    def withhold_points(self, reason: str, hint: str) -> None:
+        """Record that the running check cannot judge the class. The check goes on, and the first reason is kept."""
+        if self.withheld is None:
+            self.withheld = Inconclusive(reason, hint=hint)
 
     @property
     def spent_s(self) -> float:
@@ -124,9 +125,11 @@ class Subject:
         self._spent_s += seconds
 
     def limit(self) -> None:
-        """Raise :class:`StudentError` if the submission has exceeded its total CPU time limit."""
+        """Raise :class:`Inconclusive` if the submission has exceeded its total CPU time limit."""
         if self.is_used_up:
-            raise StudentError(f"all checks together took more than {remote.SUBMISSION_S_MAX:.0f} s of CPU time")
+            raise Inconclusive(
+                f"all checks together took more than {remote.SUBMISSION_S_MAX:.0f} s of CPU time", hint=TOO_SLOW
+            )
 
     def _drop(self, key: tuple[int, int]) -> None:
         student = self._students.pop(key)
@@ -151,10 +154,10 @@ class Subject:
         """
         return None
 
-    def silence(self) -> Wrong | None:
+    def silence(self) -> Inconclusive | None:
         """Return a failure if the check passed only vacuously, because the class did nothing in it; otherwise None."""
         reason = next((student.broken for student in self._students.values() if student.broken), "")
-        return Wrong(reason) if reason else None
+        return Inconclusive(reason) if reason else None
 
     def close(self) -> None:
         for student in self._students.values():
@@ -217,6 +220,15 @@ def remote_object(submission: str, *args: Any) -> RemoteObject:
     return student.new(*args)
 
 
+class _SharedRun(NamedTuple):
+    """The result of a scenario, with all that it adds to each check that uses it."""
+
+    result: Any
+    clusters: list[Any]
+    evidence: CheckEvidence
+    withheld: Inconclusive | None
+
+
 class ProtocolSubject(Subject):
     """A submitted protocol class, which checks can simulate, model-check or run on real nodes."""
 
@@ -229,18 +241,22 @@ class ProtocolSubject(Subject):
         """The scenario that ran most recently, or None."""
         self.searched: tuple[Specification, str] | None = None
         """The specification of the search that found a failure in the current check, and the counterexample's token."""
-        self._runs: dict[tuple[Any, ...], tuple[Any, list[Any]]] = {}
+        self._runs: dict[tuple[Any, ...], _SharedRun] = {}
 
-    def simulate(self, nodes: int, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
+    def simulate(
+        self, nodes: int | Sequence[str], draws: Draws | int, *, clocks_differ: bool = False, **options: Any
+    ) -> Any:
         """Create a simulated cluster that runs the class, like ``gs.simulate(nodes, protocol=..., seed=...)``.
 
-        ``clocks_differ`` skews the nodes' clocks by up to a minute.
+        ``nodes`` is their number or their names. ``clocks_differ`` skews the nodes' clocks by up to a minute.
         """
         from gostore.lab.adversary import OtherClocks
         from gostore.sim import simulate
 
         seed = draws if isinstance(draws, int) else draws.number
         program = OtherClocks(self.student(self.hash_seed), Random(seed)) if clocks_differ else self.program()
+        if not isinstance(nodes, int):
+            program.names, nodes = tuple(nodes), len(nodes)
         options.setdefault("callbacks_max", CALLBACKS_MAX)
         cluster = simulate(nodes, protocol=program, seed=seed, hashed=self.hashed, **options)
         if not self.shown:
@@ -267,73 +283,24 @@ class ProtocolSubject(Subject):
         the specification, such as ``ask`` and ``check``.
 
         There is no time limit, so grades do not depend on the machine. Raises :class:`Wrong` for a violation and, if
-        ``answers`` is true, for a request that never gets a reply. A class that cannot be copied runs with random
-        message orders instead.
+        ``answers`` is true, for a request that never gets a reply. A search that cannot judge the class returns, but
+        the check then earns no points; :mod:`gostore.lab.model_checking` has the rules.
         """
         spec = spec if isinstance(spec, Specification) else Specification(nodes=spec)
         self._search(spec.replace(**fields), start, worlds_max, answers)
 
     def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
-        from gostore.explore.model.monitors import WAITS
-        from gostore.explore.run import search
-        from gostore.lab.random_orders import random_orders
+        from gostore.lab.model_checking import model_check
 
-        nodes = len(spec.names)
-        try:
-            complete = spec.replace(protocol=self.program())
-            with _pin_to_one_cpu(self._students):
-                result = search(complete, start=start, worlds_max=worlds_max, limit_s=UNLIMITED_S)
-        except PolicyError:
-            with self.simulate(nodes, 0) as cluster:
-                if cluster.failures:  # its nodes do not start
-                    raise
-            if start is None:
-                random_orders(lambda seed: self.simulate(nodes, seed, channels=spec.channels), spec, answers=answers)
-            return
-        if result.found is not None and result.continued is not None:
-            for event in result.continued.events:
-                start.events.append(event)
-            about = result.continued.about
-            point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
-            text = f"{result.found}, {plural(len(result.steps), 'step')} later"
-            raise Wrong(text, time_s=about[-1].time_s, about=about,
-                        late=_describe_point(point), too_late=result.continued.event_of(point.step))  # fmt: skip
-        if result.found is not None:
-            self.searched = spec, str(result.token)
-            again = result.replay()
-            cluster = again.cluster
-            self.clusters.append(cluster)
-            if not again.violation:
-                return  # deduct points only if a replay reproduces the bug
-            hint = UNANSWERED if WAITS in result.found else ""
-            text = f"{result.found}, after {plural(len(result.steps), 'step')}"
-            point = again.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
-            raise Wrong(text, time_s=cluster.sim.now, hint=hint, about=again.about, late=_describe_point(point),
-                        too_late=again.event_of(point.step))  # fmt: skip
-        if answers and result.never:
-            raise Wrong(result.never, hint=UNANSWERED)
-        if answers and spec.ask:
-            self._ask_all(spec)
+        model_check(self, spec, start, worlds_max, answers)
 
-    def _ask_all(self, spec: Specification) -> None:
-        """Send the model checker's client requests, ``ask``, to the student's class in one simulated run.
+    def simulate_scenario(self, spec: Specification, seed: int) -> Any:
+        """Create a simulated cluster with the nodes, the other classes and the channels of a specification."""
+        return self.simulate(spec.nodes, seed, channels=spec.channels, others=spec.others)
 
-        This run is needed because a class that never replies passes model checking vacuously.
-        """
-        from gostore.explore.search_config import parse_client_requests
-
-        with self.simulate(len(spec.names), 1, channels=spec.channels) as cluster:
-            names = list(cluster.nodes)
-
-            async def client(asks: Iterable[Any]) -> None:
-                for each in asks:
-                    with contextlib.suppress(GoStoreError):
-                        await cluster.ask(names[each.node], each.kind, *each.args)
-
-            async def clients() -> None:
-                await asyncio.gather(*map(client, parse_client_requests(spec.ask, names)))
-
-            cluster.run(clients())
+    def on_one_cpu(self) -> contextlib.AbstractContextManager[None]:
+        """Pin the grader and the sandbox processes to one CPU, for a block in which they only take turns."""
+        return _pin_to_one_cpu(self._students)
 
     def held(self, node: str) -> int:
         """Return the number of values in all collections of a node's protocol object."""
@@ -344,16 +311,27 @@ class ProtocolSubject(Subject):
         """Return ``scenario(subject, draws)``, cached so that checks with the same scenario and seed share one run."""
         self.scenario = scenario
         key = (scenario.__name__, draws.number, self.hashed, self.hash_seed)
-        if key not in self._runs:
-            mine, self.clusters = self.clusters, []
-            try:
-                result = scenario(self, Draws(draws.number))
-                self._runs = {key: (result, self.clusters)}  # keep only the latest: a run holds its whole journal
-            finally:
-                self.clusters = mine + self.clusters
-        else:
-            self.clusters += self._runs[key][1]
-        return self._runs[key][0]
+        if key in self._runs:
+            shared = self._runs[key]
+            self._count(shared.clusters, shared.evidence, shared.withheld)
+            return shared.result
+        earlier = self.clusters, self.evidence, self.withheld
+        self.clusters, self.evidence, self.withheld = [], CheckEvidence(), None
+        try:
+            result = scenario(self, Draws(draws.number))
+            # Keep only the latest: a run holds its whole journal.
+            self._runs = {key: _SharedRun(result, self.clusters, self.evidence, self.withheld)}
+            return result
+        finally:
+            latest = self.clusters, self.evidence, self.withheld
+            self.clusters, self.evidence, self.withheld = earlier
+            self._count(*latest)
+
+    def _count(self, clusters: list[Any], evidence: CheckEvidence, withheld: Inconclusive | None) -> None:
+        """Add the simulations and searches of a scenario to those of the running check."""
+        self.clusters = self.clusters + clusters
+        self.evidence += evidence
+        self.withheld = self.withheld or withheld
 
     def begin(self) -> None:
         super().begin()
@@ -378,7 +356,7 @@ class ProtocolSubject(Subject):
                              hint=hint, about=[first.event])  # fmt: skip
         return None
 
-    def silence(self) -> Wrong | None:
+    def silence(self) -> Inconclusive | None:
         requests = [operation for cluster in self.clusters for operation in cluster.history]
         if wrong := super().silence():
             return wrong
@@ -391,10 +369,10 @@ class ProtocolSubject(Subject):
             text = f"your nodes did nothing: {what}"
             if talked:
                 text, hint = f"{what}, although your nodes sent messages", UNANSWERED
-            return Wrong(text, time_s=requests[0].invoked_s, hint=hint, about=requests[:1])
+            return Inconclusive(text, time_s=requests[0].invoked_s, hint=hint, about=requests[:1])
         if not talked:
             what, hint = "each answered alone, without one message", "What must a node know of the others to answer?"
-            return Wrong(
+            return Inconclusive(
                 f"your nodes never talked: {what}", time_s=requests[0].invoked_s, hint=hint, about=requests[:1]
             )
         return None
@@ -432,11 +410,6 @@ def _replay_in_simulation(cluster: Any, program: Any) -> list[Any]:
         return [replay_recording(cluster.recording_sync(), program).cluster]
     except GoStoreError:
         return []
-
-
-def _describe_point(point: TurningPoint) -> str:
-    """Describe the step after which the violation was unavoidable, with the line of the class if it is known."""
-    return f"{point.hint}, with {point.source}" if point.hint and point.source else point.hint
 
 
 def subject_of(source: PolicySource, *, protocol: bool, trusted: bool = False) -> Subject:

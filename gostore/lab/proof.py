@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.core.errors import BadRequest
@@ -11,17 +11,20 @@ from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
 from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import Lab
-from gostore.lab.results import Grade
+from gostore.lab.results import CheckResult, Grade
 from gostore.lab.submissions import Submission
 
-__all__ = ["Mistake", "MistakeResult", "Proof", "mistakes_of", "prove", "report", "solutions_of"]
+__all__ = ["Mistake", "MistakeResult", "Proof", "inconclusive_checks", "mistakes_of", "prove", "report", "solutions_of"]
 
 SEEDS_AT_ONCE: Final = 50
 
 
 @dataclass(frozen=True, slots=True)
 class MistakeResult:
-    """The result of grading one listed bug. ``caught`` is true if the intended check failed with the intended hint."""
+    """The result of grading one listed bug. ``caught`` is true if the intended check failed with the intended hint.
+
+    ``reason`` says why the intended check was inconclusive, if it was.
+    """
 
     name: str
     caught: bool
@@ -29,6 +32,7 @@ class MistakeResult:
     seed: int | None
     message: str
     hint: str
+    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +40,7 @@ class Proof:
     """The result of validating a lab's checks against its solutions and its listed bugs.
 
     ``solutions`` maps each solution's name to whether it got a full score, and ``failures`` describes what went wrong.
+    ``checks`` has the results of each solution's checks.
     """
 
     lab: str
@@ -43,6 +48,7 @@ class Proof:
     solutions: dict[str, bool]
     mistakes: tuple[MistakeResult, ...]
     failures: tuple[str, ...]
+    checks: dict[str, tuple[CheckResult, ...]] = field(default_factory=dict)
 
     @property
     def fine(self) -> bool:
@@ -65,11 +71,12 @@ def prove(
     solutions = solutions_of(lab)
     fine: dict[str, bool] = {}
     failures: list[str] = []
+    checks: dict[str, tuple[CheckResult, ...]] = {}
     for name, source in solutions.items():
         result = _grade_many(lab, source, seed, seeds)
         bad = [f"{name}: {check.name}, seed {check.seed}: {check.message}" for check in result.checks if check.message]
         bad += [f"{name}: {remark}" for remark in result.remarks if remark == SETS]
-        fine[name] = not bad
+        fine[name], checks[name] = not bad, result.checks
         failures += bad
         say(f"{name}: {result.points} of {result.points_max} points")
     if mistakes and (lab.folder / "break_it.py").is_file():
@@ -80,21 +87,25 @@ def prove(
         outcome = caught[-1]
         by = f"{outcome.check}, seed {outcome.seed}" if outcome.check else "by nothing"
         say(f"{'caught' if outcome.caught else 'MISSED'}: {mistake.name} ({by})")
-    return Proof(lab.name, seeds, fine, tuple(caught), tuple(failures))
+    return Proof(lab.name, seeds, fine, tuple(caught), tuple(failures), checks)
 
 
 def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
-    """Grade a solution with many seeds in batches, and return the first grade with a failure, or else the last grade.
+    """Grade a solution with many seeds in batches, and return the first grade with a failure.
+
+    If there is none, return the first grade with the most inconclusive checks.
 
     Batches are needed because a submission's CPU budget covers only a few seeds. Each batch repeats the scripted
     scenarios with the same fault schedules but other random delays.
     """
+    grades = []
     for first in range(seed, seed + seeds, SEEDS_AT_ONCE):
         result = grade(lab, source, seed=first, seeds=min(SEEDS_AT_ONCE, seed + seeds - first), trusted=True,
                        vary=True)  # fmt: skip
         if _wrong(result):
-            break
-    return result
+            return result
+        grades.append(result)
+    return max(grades, key=lambda result: sum(bool(check.reason) for check in result.checks))
 
 
 def _wrong(result: Grade) -> bool:
@@ -112,12 +123,12 @@ def _try(lab: Lab, mistake: Mistake, reference: str, seed: int) -> MistakeResult
     named = grade(lab, source, seed=seed, only=[mistake.check], trusted=True).checks[0]
     if named.message:
         return MistakeResult(
-            mistake.name, named.hint == mistake.hint, named.name, named.seed, named.message, named.hint
+            mistake.name, named.hint == mistake.hint, named.name, named.seed, named.message, named.hint, named.reason
         )
     other = next((check for check in grade(lab, source, seed=seed, trusted=True).checks if check.message), None)
     if other is None:
-        return MistakeResult(mistake.name, False, "", None, "", "")
-    return MistakeResult(mistake.name, False, other.name, other.seed, other.message, other.hint)
+        return MistakeResult(mistake.name, False, "", None, "", "", named.reason)
+    return MistakeResult(mistake.name, False, other.name, other.seed, other.message, other.hint, named.reason)
 
 
 def report(proof: Proof) -> Iterator[str]:
@@ -127,3 +138,13 @@ def report(proof: Proof) -> Iterator[str]:
         if not mistake.caught:
             caught_by = f"{mistake.check}: {mistake.message} (hint: {mistake.hint})" if mistake.check else "nothing"
             yield f"mistake {mistake.name!r} was not caught by its check with its hint; it was caught by: {caught_by}"
+            if mistake.reason:
+                yield f"mistake {mistake.name!r}: its check is inconclusive: {mistake.reason}"
+
+
+def inconclusive_checks(proof: Proof) -> Iterator[str]:
+    """Yield one line for each check that gives a solution its points, but has judged only a part of its behaviour."""
+    for name, checks in proof.checks.items():
+        for check in checks:
+            if check.reason and not check.message:
+                yield f"{name}: {check.name} is inconclusive: {check.reason}"

@@ -1,7 +1,8 @@
 """Test with random message orders, as a fallback for nodes that cannot be model-checked.
 
 Model checking must save and restore a node's state. That is impossible for a program in another language, and for a
-class that holds something uncopyable, such as a generator.
+class that holds something uncopyable, such as a generator. A program earns the points of the search with
+these runs. For a class, they only look for a failure to show.
 """
 
 from __future__ import annotations

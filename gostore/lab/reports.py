@@ -81,9 +81,10 @@ def grade_files(
     _check_readers(files, lab.class_name)
     first: list[_Numbers] = [(seed, seeds, own[index] if own else None) for index in range(len(files))]
     if jobs == 1 or len(files) == 1:
-        rows = []
+        rows: list[Row] = []
         for file, numbers in zip(files, first, strict=True):
-            rows.append(grade_file(lab, file, *numbers, told if len(files) == 1 else None, jobs))
+            fresh = _load_again(str(lab.folder), lab.kind) if rows else lab
+            rows.append(grade_file(fresh, file, *numbers, told if len(files) == 1 else None, jobs))
             done(rows[-1])
         return rows
     finished: dict[int, Row] = {}
@@ -130,32 +131,42 @@ def _grading(folder: str, kind: str, files: Sequence[Path], first: Sequence[_Num
 
     It loads the lab itself, as checks are not picklable.
     """
+    return lambda number: grade_file(_load_again(folder, kind), files[number], *first[number])
+
+
+def _load_again(folder: str, kind: str) -> Lab:
+    """Load a lab anew for one submission, so that its checks remember nothing of earlier submissions."""
     lab = load_lab(Path(folder).parent, Path(folder).name)
     if kind == SCHEDULES:
         from gostore.lab.grading.break_it import schedules_lab
 
-        lab = schedules_lab(lab)
-    return lambda number: grade_file(lab, files[number], *first[number])
+        return schedules_lab(lab)
+    return lab
 
 
 # Output formats
 
 
 def as_figures(row: Row) -> dict[str, Any]:
-    checks = [asdict(check) for check in row.grade.checks]
+    checks = [asdict(check) | check.verdict_fields() for check in row.grade.checks]
     return {"points": row.grade.points, "points_max": row.grade.points_max, "checks": checks,
             "remarks": list(row.grade.remarks)}  # fmt: skip
 
 
 def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> None:
-    """Write a CSV file with a row per submission and a column per check. ``students`` maps a file to its submitter."""
+    """Write a CSV file with a row per submission and a column per check.
+
+    ``students`` maps a file to its submitter. The last column lists the inconclusive checks with their reasons.
+    """
     out = io.StringIO(newline="")
     table = csv.writer(out)
     names = [check.name for check in rows[0].grade.checks]
-    table.writerow(["file", "points", "points_max", *names, "error", "student"])
+    table.writerow(["file", "points", "points_max", *names, "error", "student", "inconclusive"])
     for row in rows:
         points = [check.points for check in row.grade.checks]
-        table.writerow([row.file, row.grade.points, row.grade.points_max, *points, row.error, students[row.file]])
+        reasons = [f"{check.name}: {check.reason}" for check in row.grade.checks if check.reason and not row.error]
+        notes = [row.error, students[row.file], " | ".join(" ".join(reason.split()) for reason in reasons)]
+        table.writerow([row.file, row.grade.points, row.grade.points_max, *points, *notes])
     replace_table(file, out.getvalue())
 
 
@@ -173,6 +184,7 @@ def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None
             "name": check.name.replace("_", " "), "score": check.points, "max_score": check.points_max,
             "status": "failed" if check.message else "passed", "output": feedback(check), "output_format": "text",
             "visibility": "after_published" if check.hidden else "visible",
+            **({"extra_data": check.verdict_fields()} if check.reason else {}),
         }
         for check in row.grade.checks
     ]  # fmt: skip
@@ -207,11 +219,13 @@ def write_junit(rows: Sequence[Row], file: Path) -> None:
             case = ElementTree.SubElement(suite, "testcase", classname=_plain(owner), name=check.name)
             if check.message:
                 ElementTree.SubElement(case, "failure", message=_plain(check.message)).text = _plain(feedback(check))
+            elif check.reason:
+                ElementTree.SubElement(case, "system-out").text = _plain(feedback(check))
     ElementTree.ElementTree(suites).write(file, encoding="utf-8", xml_declaration=True)
 
 
 def feedback(check: CheckResult) -> str:
-    """Return a check's feedback for the student, or an empty string if it passed."""
+    """Return a check's feedback for the student, or an empty string if the property holds."""
     return "\n".join(check.told)
 
 

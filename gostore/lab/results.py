@@ -5,9 +5,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
+from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome, Verdict, outcome_of
 from gostore.usercode.runtime.error_reports import collecting
 
 NOT_RUN: Final = "No check has run yet. Mend this first."
@@ -16,13 +17,19 @@ NOT_RUN: Final = "No check has run yet. Mend this first."
 ON_A_COMPUTER: Final = "on a computer: this check runs in real processes, which a browser tab does not have"
 """The message of a check that cannot run in the browser. It does not indicate a bug in the class."""
 
+POINTS_KEPT: Final = "No violation was found in the part that was checked, so you get the points."
+
 
 @dataclass(frozen=True, slots=True)
-class CheckResult:
+class CheckResult(Verdict):
     """The result of one check on one submission.
 
     ``message`` says why the check failed, and is empty if it passed. ``value`` is its metric for the leaderboard, if it
     has one.
+
+    The result is true only if its ``outcome`` is "holds". An inconclusive check has a ``reason``. It keeps its points
+    if it has judged a part without finding a violation, as a search does that stops at the lab's limit. If it has
+    judged nothing, it earns no points, and the reason is also its ``message``.
     """
 
     name: str
@@ -36,6 +43,12 @@ class CheckResult:
     hidden: bool = False
     late: str = ""
     """A description of the step after which the violation was unavoidable, or an empty string if it is unknown."""
+    reason: str = ""
+    checked: CheckCoverage = field(default_factory=CheckCoverage, hash=False)
+
+    @property
+    def outcome(self) -> CheckOutcome:
+        return outcome_of(self.message and not self.reason, self.reason)
 
     @property
     def missing(self) -> bool:
@@ -46,17 +59,23 @@ class CheckResult:
     def told(self) -> list[str]:
         """The parts of the feedback for the student, all of which every report shows.
 
-        It is empty if the check passed.
+        It is empty if the property holds.
         """
         if not self.message:
-            return []
+            return [f"{INCONCLUSIVE}: {self.reason}", POINTS_KEPT] if self.reason else []
         if not self.hint:
             return [self.message]
         if self.hint == NOT_RUN:
             return [self.message, f"hint: {self.hint}"]
         when = f", {self.time_s:.3f} s" if self.time_s is not None else ""
-        parts = [f"seed {self.seed}{when}: {self.message}", self.late, f"hint: {self.hint}"]
+        label = f"{INCONCLUSIVE}: " if self.reason else ""
+        parts = [f"{label}seed {self.seed}{when}: {self.message}", self.late, f"hint: {self.hint}"]
         return [part for part in parts if part]
+
+    @property
+    def has_run_to_show(self) -> bool:
+        """Whether the check failed in a run that a diagram can show."""
+        return bool(self.message) and self.missing and (not self.reason or self.time_s is not None)
 
 
 @dataclass(frozen=True, slots=True)

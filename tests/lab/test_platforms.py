@@ -152,7 +152,7 @@ def test_a_table_that_cannot_be_written_is_refused_before_the_work(five: Lab, tm
     ):
         words = ["lab", "grade", "20", tmp_path, "--labs", five.folder.parent, option, target]
         found = CliRunner().invoke(main, [*map(str, words)])
-        assert found.exit_code == 1
+        assert found.exit_code == 2
         assert message in found.output
         assert "of 4" not in found.output
 

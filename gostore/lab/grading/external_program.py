@@ -6,8 +6,9 @@ model-check a class run the program with many random message orders instead.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final
 
@@ -15,7 +16,8 @@ from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
-from gostore.lab.random_orders import random_orders
+from gostore.lab.evidence import CheckEvidence
+from gostore.lab.random_orders import ORDERS, random_orders
 from gostore.programs.program import Program
 
 LABS: Final = ("07_turns", "09_register", "11_all_or_nothing", "13_log")
@@ -44,7 +46,9 @@ class ProgramSubject(ProtocolSubject):
         """Return a stub, because a program has no sandbox process for a class."""
         return SimpleNamespace(missing=())
 
-    def simulate(self, nodes: int, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
+    def simulate(
+        self, nodes: int | Sequence[str], draws: Draws | int, *, clocks_differ: bool = False, **options: Any
+    ) -> Any:
         """Create a simulated cluster.
 
         ``clocks_differ`` is ignored, because a program does not read its node's clock.
@@ -57,5 +61,10 @@ class ProgramSubject(ProtocolSubject):
         return result
 
     def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
-        """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure."""
-        random_orders(lambda seed: self.simulate(len(spec.names), seed), spec, answers=answers)
+        """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure.
+
+        The random runs earn the points, because no change to the program would make a search possible.
+        """
+        gap = f"a program cannot be model-checked, so {ORDERS} runs with random message orders replaced the search"
+        self.evidence += CheckEvidence(gaps=(gap,))
+        random_orders(partial(self.simulate_scenario, spec), spec, answers=answers)

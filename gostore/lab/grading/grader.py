@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import Operation, error_text
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
 from gostore.core.policy_slots import PolicySource
-from gostore.lab.checks import Check, Draws, Wrong, place_in
-from gostore.lab.class_under_test import UNANSWERED, ProtocolSubject, Subject, subject_of
+from gostore.lab.checks import UNANSWERED, Check, Draws, Inconclusive, Wrong, place_in
+from gostore.lab.class_under_test import ProtocolSubject, Subject, subject_of
+from gostore.lab.evidence import CheckEvidence
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
 from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade, quiet
@@ -88,9 +89,7 @@ def grade(
         return Grade(lab.name, tuple(run_checks(lab.checks, schedules, range(SEED, SEED + 1))))
     if only is not None:
         lab = replace(lab, checks=tuple(check for check in lab.checks if check.name in frozenset(only)))
-    numbers = range(seed, seed + (lab.seeds if seeds is None else seeds))
-    if not 1 <= len(numbers) <= SEEDS_MAX:
-        raise BadRequest(f"seeds = {seeds}: allowed are 1 to {SEEDS_MAX:,}")
+    numbers = seed_range(lab, seed, seeds)
     try:
         if isinstance(source, Program):
             subject: Subject = ProgramSubject(source)
@@ -115,10 +114,21 @@ def grade(
             subject.close()
 
 
+def seed_range(lab: Lab, seed: int, seeds: int | None) -> range:
+    """Return ``seeds`` seeds from ``seed`` on, by default as many as the lab sets. Raises :class:`BadRequest`."""
+    numbers = range(seed, seed + (lab.seeds if seeds is None else seeds))
+    if not 1 <= len(numbers) <= SEEDS_MAX:
+        raise BadRequest(f"seeds = {seeds}: allowed are 1 to {SEEDS_MAX:,}")
+    return numbers
+
+
 def zero_grade(lab: Lab, seed: int, message: str) -> Grade:
     """Return a grade of zero for a submission that cannot be run, with ``message`` as the reason for every check."""
-    return Grade(lab.name, tuple(CheckResult(c.name, 0, c.points, seed, NOT_RUN, message, None, None, c.hidden)
-                                 for c in lab.checks))  # fmt: skip
+    results = (
+        CheckResult(check.name, 0, check.points, seed, NOT_RUN, message, hidden=check.hidden, reason=message)
+        for check in lab.checks
+    )
+    return Grade(lab.name, tuple(results))
 
 
 def run_checks(
@@ -132,14 +142,16 @@ def run_checks(
     checks = list(checks)
     failed: dict[str, CheckResult] = {}
     values: dict[str, list[float]] = {}
+    evidence = {check.name: CheckEvidence() for check in checks}
     with _running(checks, subject, seeds, vary, jobs) as run:
         for seed in seeds:
             for check in checks:
                 if check.name in failed or (check.once and seed != seeds.start):
                     continue
                 wrong, value = run(check, subject, seed)
+                evidence[check.name] += subject.evidence
                 if wrong is not None:
-                    result = failure(check, wrong, seed)
+                    result = _with_coverage(failure(check, wrong, seed), check, evidence[check.name], seeds)
                     if told is not None and result.missing and not any(other.missing for other in failed.values()):
                         told(result)
                     failed[check.name] = result
@@ -151,16 +163,25 @@ def run_checks(
     new = [check.name for check in checks if not check.given]
     alone = bool(new) and all(name in failed for name in new)
     if own is not None and not alone:
-        late = on_own_seeds([check for check in checks if check.name not in failed], subject, own, len(seeds))
-        failed |= {result.name: result for result in late}
+        passed = [check for check in checks if check.name not in failed]
+        failed |= {result.name: result for result in on_own_seeds(passed, subject, own, len(seeds), evidence)}
     for check in checks:
         metrics = values.get(check.name)
         mean = round(sum(metrics) / len(metrics), 6) if metrics else None
-        worth, message, hint = (0, GIVEN, GIVEN_HINT) if check.given and alone else (check.points, "", "")
-        passed = CheckResult(
-            check.name, worth, check.points, own or seeds.start, hint, message, None, mean, check.hidden
+        covered = evidence[check.name]
+        result = CheckResult(
+            check.name, check.points, check.points, own or seeds.start, "", "", None, mean, check.hidden
         )
-        yield failed.get(check.name, passed)
+        if check.given and alone:
+            result = replace(result, points=0, hint=GIVEN_HINT, message=GIVEN, reason=GIVEN)
+        else:
+            result = replace(result, reason=covered.shortfall)
+        yield _with_coverage(failed.get(check.name, result), check, covered, seeds)
+
+
+def _with_coverage(result: CheckResult, check: Check, evidence: CheckEvidence, seeds: range) -> CheckResult:
+    judged = not (result.message and result.reason)
+    return replace(result, checked=evidence.coverage(check.name, seeds[:1] if check.once else seeds, judged=judged))
 
 
 @contextmanager
@@ -180,23 +201,33 @@ def _run_from(first: int, vary: bool, check: Check, subject: Subject, seed: int)
     return run_check(check, subject, seed, vary=vary, first=seed == first)
 
 
-def on_own_seeds(checks: list[Check], subject: Subject, first: int, shared: int) -> Iterator[CheckResult]:
+def on_own_seeds(
+    checks: list[Check], subject: Subject, first: int, shared: int, evidence: dict[str, CheckEvidence] | None = None
+) -> Iterator[CheckResult]:
     """Run the randomized checks with a student's individual seeds, and yield the first failure, if there is one.
 
     The seeds start at ``first``. Their number is a fifth of ``shared``, the number of seeds that all students get, and
-    at least one. The failed check loses only one point (:data:`OWN_POINTS`).
+    at least one. The failed check loses only one point (:data:`OWN_POINTS`). What the runs cover is added to the
+    checks' entries in ``evidence``.
     """
     for seed in range(first, first + max(1, shared // OWN_PART)):
         for check in checks:
-            if not check.once and (wrong := run_check(check, subject, seed, first=False)[0]) is not None:
+            if check.once:
+                continue
+            wrong, _ = run_check(check, subject, seed, first=False)
+            if evidence is not None:
+                evidence[check.name] += subject.evidence
+            if wrong is not None:
                 yield replace(failure(check, wrong, seed), points=max(0, check.points - OWN_POINTS))
                 return
 
 
 def failure(check: Check, wrong: Wrong, seed: int) -> CheckResult:
+    """Return the result of a check that has failed with ``seed``."""
     hint = "" if wrong.text == ON_A_COMPUTER else wrong.hint or check.hint
+    reason = wrong.text if isinstance(wrong, Inconclusive) else ""
     return CheckResult(
-        check.name, 0, check.points, seed, hint, wrong.text, wrong.time_s, None, check.hidden, wrong.late
+        check.name, 0, check.points, seed, hint, wrong.text, wrong.time_s, None, check.hidden, wrong.late, reason
     )  # fmt: skip
 
 
@@ -204,6 +235,8 @@ def run_check(
     check: Check, subject: Subject, seed: int, *, vary: bool = False, first: bool = True
 ) -> tuple[Wrong | None, float | None]:
     """Run one check with one seed, and return its failure and its metric, each of which may be None.
+
+    Afterwards, ``subject.evidence`` holds what the run has covered.
 
     ``first`` marks the first of several seeds, before which the check's scripted scenario (``check.directed``) runs.
     Scripted scenarios use one fixed seed, unless ``vary`` is true.
@@ -226,10 +259,11 @@ def run_check(
     except Timeout as error:
         wrong = Wrong(error.message, time_s=error.details.get("time_s"), hint=UNANSWERED, about=_failed(subject, error))
     except PolicyError as error:  # the class was rejected, independently of this check
-        wrong = Wrong(error.message, hint=NOT_RUN)
+        wrong = Inconclusive(error.message, hint=NOT_RUN)
+    except OnlyOnAComputer:
+        wrong = Inconclusive(ON_A_COMPUTER)
     except GoStoreError as error:
-        text = ON_A_COMPUTER if isinstance(error, OnlyOnAComputer) else error.message
-        wrong = Wrong(text, time_s=error.details.get("time_s"), about=_failed(subject, error))
+        wrong = Wrong(error.message, time_s=error.details.get("time_s"), about=_failed(subject, error))
     except LimitError as error:
         latest = [event for cluster in subject.clusters[-1:] for event in cluster.events.recent(1, kinds=["send"])]
         wrong = Wrong("the nodes never come to rest", time_s=error.time_s, about=latest,
@@ -240,17 +274,24 @@ def run_check(
         wrong = Wrong(f"{type(error).__name__}: {error} ({location})", hint=ERROR)
     if subject.note_if_missed():
         return run_check(check, subject, seed, vary=vary, first=first)
+    operations = sum(len(cluster.history) for cluster in subject.clusters)
+    seen = {"seeds": 1, "simulations": len(subject.clusters), "operations": operations}
+    subject.evidence = CheckEvidence(seen=seen) + subject.evidence
     return _judged(subject, wrong, value)
 
 
 def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | None, float | None]:
     """Combine a check's failure or return value with any errors that the class raised, into (failure, metric)."""
     if wrong is not None and (advice := subject.advice()):
-        wrong = Wrong(f"{wrong.text}; {advice}", time_s=wrong.time_s, hint=ERROR, about=wrong.about)
+        kind = Inconclusive if isinstance(wrong, Inconclusive) else Wrong
+        wrong = kind(f"{wrong.text}; {advice}", time_s=wrong.time_s, hint=ERROR, about=wrong.about)
     if wrong is not None:  # the result shows the seed and time separately
         wrong.text = SEED_AND_TIME.sub("", wrong.text)
     # An exception in the class explains more than its consequences do, and is a failure even if it had none.
-    wrong = subject.trouble() or wrong or subject.silence()
+    trouble = subject.trouble()
+    if trouble is not None and (wrong is None or isinstance(wrong, Inconclusive)):  # no violation has followed from it
+        trouble = Inconclusive(trouble.text, time_s=trouble.time_s, hint=trouble.hint, about=trouble.about)
+    wrong = trouble or wrong or subject.silence() or subject.withheld
     if wrong is not None or isinstance(value, bool) or not isinstance(value, int | float):
         return wrong, None
     return None, float(value)

@@ -2,26 +2,31 @@
 
 The grader runs the checks in order, exactly as it does without help. Worker processes, each with its own sandbox
 process, run the same list from the end, and the grader skips the checks that have passed there. It never waits for a
-worker, and it reproduces every failure itself. Grades, seeds and messages therefore do not depend on the number of
-CPUs.
+worker, and it reproduces every failure itself. It skips nothing once a check has stored something for later runs
+(:mod:`gostore.lab.grading.check_state`). Grades, seeds and messages therefore do not depend on the number of CPUs.
 """
 
 from __future__ import annotations
 
 import contextlib
 import pickle
+import sys
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple, NoReturn, Self
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Self
 
 from gostore.core.errors import NotSupported
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.evidence import CheckEvidence
 from gostore.lab.results import quiet
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import free_processors
+
+if TYPE_CHECKING:
+    from gostore.lab.grading.check_state import CheckStateSnapshot
 
 START_AFTER_S: Final = 0.3
 """The delay, in seconds, before workers are started.
@@ -45,11 +50,12 @@ _Job = tuple[int, tuple[str, ...]]
 class _PassedCheck(NamedTuple):
     """A worker's report of a passed check.
 
-    ``value`` is the check's metric, and ``spent_s`` the CPU time of the sandbox process. ``scenario`` is true if the
-    check ran a shared scenario.
+    ``value`` is the check's metric, ``evidence`` what it has covered, and ``spent_s`` the CPU time of the sandbox
+    process. ``scenario`` is true if the check ran a shared scenario.
     """
 
     value: float | None
+    evidence: CheckEvidence
     spent_s: float
     scenario: bool
 
@@ -66,6 +72,8 @@ class ParallelChecks:
         self._start_s: float | None = time.monotonic() + START_AFTER_S
         self._started = contextlib.ExitStack()
         self._pool: Pool[_Job, dict[str, _PassedCheck]] | None = None
+        self._sent: CheckStateSnapshot | None = None
+        """The state in which the checks were sent to the workers."""
         self._passed: dict[tuple[int, str], _PassedCheck] = {}
         self._skipped: tuple[Check, int] | None = None
         """The last skipped check that has a scenario, with its seed."""
@@ -85,11 +93,12 @@ class ParallelChecks:
             self._start_s = None
             self._start(check, seed)
         passed = self._known(check, seed)
-        if passed is None or subject.is_used_up:
+        if passed is None or subject.is_used_up or self._sent is None or not self._sent.is_current():
             return self._run(check, subject, seed)
         subject.charge(passed.spent_s)
         if passed.scenario:
             subject.scenario, self._skipped = None, (check, seed)
+        subject.evidence = passed.evidence
         return None, passed.value
 
     def _known(self, check: Check, seed: int) -> _PassedCheck | None:
@@ -117,8 +126,11 @@ class ParallelChecks:
         try:
             import cloudpickle
 
+            from gostore.lab.grading.check_state import CheckStateSnapshot
+
             # Send the loaded checks, because the lab's files may have changed since they were read.
             checks = cloudpickle.dumps(self._checks)
+            self._sent = CheckStateSnapshot(self._checks, self._subject)
         except Exception:  # cloudpickle is optional, and a check may refer to unpicklable objects
             return
         prepare = partial(_prepare, self._run, checks, self._subject.source)
@@ -137,8 +149,12 @@ class _WorkerSubject(ProtocolSubject):
 
 def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job], dict[str, _PassedCheck]]:
     """Initialize a worker process, and return the function that runs one job and reports the checks that passed."""
+    from gostore.lab.grading.check_state import CheckStateSnapshot, has_imported_own_module
+
+    modules = set(sys.modules)
     checks: dict[str, Check] = {check.name: check for check in pickle.loads(pickled)}  # noqa: S301 - from our parent
     subject = _WorkerSubject(source)
+    received = CheckStateSnapshot(list(checks.values()), subject)
 
     def passed_of(job: _Job) -> dict[str, _PassedCheck]:
         seed, names = job
@@ -147,9 +163,12 @@ def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job],
             subject.scenario, before_s = None, subject.spent_s
             with quiet():
                 wrong, value = run(checks[name], subject, seed)
+            evidence = subject.evidence
             subject.begin()  # updates the CPU time
-            if wrong is None:
-                passed[name] = _PassedCheck(value, subject.spent_s - before_s, subject.scenario is not None)
+            if has_imported_own_module(modules) or not received.is_current():
+                checks.clear()  # the checks may remember earlier runs, so the grader must make all of them in order
+            elif wrong is None:
+                passed[name] = _PassedCheck(value, evidence, subject.spent_s - before_s, subject.scenario is not None)
             else:
                 del checks[name]  # the grader stops at this seed, or at an earlier one
         return passed

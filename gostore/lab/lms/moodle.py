@@ -234,7 +234,7 @@ def _comment(row: Row) -> str:
     """Return the feedback comment that the student sees next to the grade."""
     if row.grade.reason:  # do not reveal the path on the teacher's machine
         return row.grade.reason.replace(row.file, Path(row.file).name)
-    checks = [check for check in row.grade.checks if check.message]
+    checks = [check for check in row.grade.checks if check.told]
     names: dict[str, list[str]] = {}
     for check in checks:  # group equal feedback: one error in the class fails them all
         names.setdefault(feedback(check), []).append(check.name.replace("_", " "))

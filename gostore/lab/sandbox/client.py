@@ -389,6 +389,8 @@ class RemoteProgram:
         self.student = student
         self.name = student.source.name
         self.source = student.source
+        self.names: tuple[str, ...] | None = None
+        """The names of the nodes, or None for n1, n2, ..."""
         self.actions = 0
         """The number of actions that all nodes have performed in this run."""
 

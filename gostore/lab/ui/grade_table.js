@@ -2,6 +2,15 @@
 // This file is concatenated with places.js and small.js of gostore/viz.
 
 const HIDE = "Hide it";
+const INCONCLUSIVE = "inconclusive";
+
+// Return the elements of a check's first line of feedback. An inconclusive outcome becomes a label.
+function summary(text) {
+  const prefix = `${INCONCLUSIVE}: `;
+  if (!text.startsWith(prefix)) return [make("span", {}, text)];
+  const title = "The check has not shown that the property holds, and has found no violation";
+  return [make("b", { class: "gs-outcome", title }, INCONCLUSIVE), " ", make("span", {}, text.slice(prefix.length))];
+}
 
 function show(model, element) {
   const root = make("div", { class: "gs-graded" }, make("p", {}, make("b", {}, model.get("head"))));
@@ -9,7 +18,7 @@ function show(model, element) {
   const places = new Map(); // check name -> its buttons and the cell for its diagram
   for (const row of model.get("rows")) {
     const [result, ...more] = row.told;
-    const told = make("td", {}, make("span", {}, result), ...more.map((part) => make("i", {}, part)));
+    const told = make("td", {}, ...summary(result), ...more.map((part) => make("i", {}, part)));
     if (row.call) {
       const place = make("td", { colspan: 3 });
       const buttons = new Map(); // type of request to the kernel -> its button
@@ -32,7 +41,7 @@ function show(model, element) {
         told.append(button);
       }
     }
-    table.append(make("tr", { "data-passed": row.passed }, make("td", {}, row.points), make("td", {}, row.words), told));
+    table.append(make("tr", { "data-passed": row.passed, "data-outcome": row.outcome }, make("td", {}, row.points), make("td", {}, row.words), told));
     if (row.call) table.append(make("tr", { class: "gs-shown" }, places.get(row.name).place));
   }
   root.append(table, ...model.get("notes").map((note) => make("p", {}, note)));

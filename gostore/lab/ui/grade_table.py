@@ -11,7 +11,7 @@ from typing import Any, Final
 import traitlets
 
 from gostore.lab.grading.grader import GIVEN
-from gostore.lab.results import NOT_RUN, CheckResult, Grade
+from gostore.lab.results import CheckResult, Grade
 from gostore.viz.assets import build_widget_module
 from gostore.viz.spacetime.widget import SpaceTimeWidget
 from gostore.viz.static_image import live, supports_placeholders
@@ -49,8 +49,7 @@ class NotebookGrade(Grade):
 
     def way_to(self, check: CheckResult) -> str:
         """Return the source of the call that shows a check's failure, or an empty string if no run has failed."""
-        failed = check.message and check.missing and check.message != GIVEN and check.hint != NOT_RUN
-        return self.call(check) if failed else ""
+        return self.call(check) if check.has_run_to_show else ""
 
     def rows(self) -> list[list[str]]:
         """Return the lines of text for each check.
@@ -63,7 +62,8 @@ class NotebookGrade(Grade):
             what = check.message.partition(FAILED)[2] or check.message  # ignore which node failed
             metric = f", with {check.value:g}" if check.value is not None else ""
             again = check.message not in ("", GIVEN) and what in seen
-            rows.append([SAME] if again else check.told or [f"passed{metric}"])
+            figure = [f"figure: {check.value:g}"] if check.value is not None and not check.message else []
+            rows.append([f"passed{metric}"] if check else [SAME] if again else [*check.told, *figure])
             seen.add(what)
         return rows
 
@@ -99,7 +99,7 @@ class Table(FallbackWidget):
                 {
                     "name": check.name, "words": _words(check), "points": f"{check.points} / {check.points_max}",
                     "told": feedback, "call": "" if feedback == [SAME] else grade.way_to(check),
-                    "passed": not check.missing,
+                    "passed": not check.missing, "outcome": check.outcome,
                 }
                 for check, feedback in zip(grade.checks, grade.rows(), strict=True)
             ],

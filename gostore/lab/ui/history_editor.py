@@ -18,6 +18,7 @@ import traitlets
 from gostore.check import History, Outcome, check
 from gostore.check.request_mapping import as_model
 from gostore.core.errors import BadRequest
+from gostore.core.verdict import VIOLATED
 from gostore.viz.assets import build_widget_module
 from gostore.viz.palette import DROP, INK, LINE, MUTED, OKABE_ITO, PAPER
 from gostore.viz.saving import save
@@ -87,11 +88,16 @@ class Bars(FallbackWidget):
         self.svg = _svg(self.operations, order_of(self.operations, self.answer.initial), str(self.answer.sentence))
 
     def still(self) -> str:
-        about = f"{len(self.drawn)} operations: {'linearizable' if self.answer else 'not linearizable'}"
+        about = f"{len(self.drawn)} operations: {'not linearizable' if self._is_violated else 'linearizable'}"
         return live_image(self.place, self.svg, about)
 
     def __repr__(self) -> str:
-        return f"<Bars: {'linearizable' if self.answer else 'not linearizable: ' + self.answer.sentence}>"
+        return f"<Bars: {'not linearizable: ' + self.answer.sentence if self._is_violated else 'linearizable'}>"
+
+    @property
+    def _is_violated(self) -> bool:
+        """Whether no order explains the results. A drawing in which nothing returns has no result to explain."""
+        return self.answer.outcome == VIOLATED
 
 
 def bars(what: Iterable[Sequence[Any]] | History, key: Any = None) -> Bars:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import fields
 from functools import partial
 from html import escape
 from pathlib import Path
@@ -12,12 +14,13 @@ from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import subject_of
-from gostore.lab.grading.grader import failure, grade, run_check
+from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
 from gostore.lab.labs import Lab
-from gostore.lab.results import CheckResult, quiet
+from gostore.lab.results import POINTS_KEPT, CheckResult, quiet
 from gostore.lab.sandbox.client import ALONE
 from gostore.system.status_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
+from gostore.viz.cluster.view_model import plural
 
 if TYPE_CHECKING:
     from gostore.lab.ui.grade_table import NotebookGrade
@@ -31,13 +34,39 @@ def _tell(line: StatusLine, failed: CheckResult) -> None:
 
 
 class CheckFailed(ErrorWithGlossary, AssertionError):
-    """A check failed. The message gives the failure, the hint, and the call that shows the run."""
+    """A check failed. The message gives the failure, the hint, and the call that shows the run.
+
+    ``result`` is the check's :class:`~gostore.lab.results.CheckResult`, with ``outcome``, ``checked`` and ``reason``.
+    """
+
+    result: CheckResult
+
+    @classmethod
+    def of(cls, result: CheckResult, call: str) -> CheckFailed:
+        """Return the error for a failed check. ``call`` is the source of the call that shows its run, or ""."""
+        error = cls("\n".join([*result.told, *([f"see it: {call}"] if call and result.has_run_to_show else [])]))
+        error.result = result
+        return error
+
+
+class _PrintedResult(CheckResult):
+    """The result of a single check that has earned its points. It is printed, so a notebook does not repeat it."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        title = f"{self.name.replace('_', ' ')} ({plural(self.points, 'point')})"
+        return f"passed: {title}" if self else f"{self.outcome}: {title}: {self.reason}\n{POINTS_KEPT}"
+
+    def _ipython_display_(self) -> None:
+        """Display nothing."""
 
 
 class OpenLab:
     """A lab opened in a notebook, with methods to grade a class and to inspect its failures.
 
-    Each check is also a method, which takes the class and raises ``AssertionError`` if the check fails.
+    Each check is also a method, which takes the class and raises ``AssertionError`` if the check earns no points.
+    Otherwise it returns the :class:`~gostore.lab.results.CheckResult`.
     """
 
     def __init__(self, lab: Lab) -> None:
@@ -50,29 +79,26 @@ class OpenLab:
     def __dir__(self) -> list[str]:
         return ["break_it", "grade", "play", "show", "watch", *(check.name for check in self.lab.checks)]
 
-    def __getattr__(self, name: str) -> Callable[..., None]:
+    def __getattr__(self, name: str) -> Callable[..., CheckResult]:
         if name.startswith("_"):
             raise AttributeError(name)
         check = self._check(name)
 
-        def run(cls: type | str, seed: int = 1, seeds: int | None = None) -> None:
-            """Run this check on a class. Print that it passed, or raise :class:`CheckFailed`.
+        def run(cls: type | str, seed: int = 1, seeds: int | None = None) -> CheckResult:
+            """Run this check on a class. Print and return the result if it earns the points, else raise
+            :class:`CheckFailed`.
 
             ``seeds`` is the number of seeds, starting at ``seed``. It defaults to the lab's setting.
             """
+            numbers = seed_range(self.lab, seed, seeds)
             source = self._source(cls)
-            subject = subject_of(source, protocol=self.lab.kind == "protocol")
-            count = 1 if check.once else self.lab.seeds if seeds is None else seeds
-            try:
-                with quiet():
-                    for number in range(seed, seed + count):
-                        wrong, _ = run_check(check, subject, number, first=number == seed)
-                        if wrong is not None:
-                            raise CheckFailed(self._text(source.name, check, wrong, number))
-            finally:
-                subject.close()
-            worth = f"{check.points} point{'s' * (check.points != 1)}"
-            print(f"passed: {name.replace('_', ' ')} ({worth})")
+            with closing(subject_of(source, protocol=self.lab.kind == "protocol")) as subject, quiet():
+                [result] = run_checks([check], subject, numbers[:1] if check.once else numbers)
+            if result.message:
+                raise CheckFailed.of(result, self._call(source.name, name, result.seed))
+            printed = _PrintedResult(*(getattr(result, field.name) for field in fields(result)))
+            print(printed)
+            return printed
 
         run.__name__ = name
         return run
@@ -196,9 +222,3 @@ class OpenLab:
         from gostore.usercode.capture.from_object import policy_source
 
         return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str) else policy_source(cls)
-
-    def _text(self, cls: str, check: Check, wrong: Wrong, seed: int) -> str:
-        lines = failure(check, wrong, seed).told
-        if self.lab.kind == "protocol":
-            lines.append(f"see it: {self._call(cls, check.name, seed)}")
-        return "\n".join(lines)

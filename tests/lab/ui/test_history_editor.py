@@ -23,8 +23,8 @@ def test_an_order_is_found_where_the_judge_says_so(drawn: list[tuple[str, int, i
     ]
     drawing = bars(operations)
     order = order_of(operations)
-    assert (order is not None) == bool(drawing.answer)
-    assert ('data-verdict="yes"' in drawing.svg) == bool(drawing.answer)
+    assert (order is not None) == (drawing.answer.outcome != "violated") == (repr(drawing) == "<Bars: linearizable>")
+    assert ('data-verdict="yes"' in drawing.svg) == (order is not None)
 
 
 def test_the_verdict_follows_a_bar_that_is_moved() -> None:

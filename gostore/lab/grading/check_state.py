@@ -1,0 +1,67 @@
+"""Detect checks that remember something from one run to the next, such as the answers to earlier seeds.
+
+A run in a worker process can stand in for a run in the grader only if both start from the same state of the checks, and
+the run leaves that state unchanged. The state is everything that the checks' functions can reach: global variables,
+closures, default arguments, and the attributes of functions and classes. Files are not part of it.
+"""
+
+from __future__ import annotations
+
+import io
+import random
+import sys
+from collections.abc import Collection, Sequence
+from types import FunctionType
+from typing import Any
+
+import cloudpickle
+
+from gostore.lab.checks import Check
+from gostore.lab.class_under_test import ProtocolSubject
+from gostore.usercode.module_origin import is_own
+
+
+class CheckStateSnapshot:
+    """The state of a lab's checks at one moment. Raises any error of ``pickle`` if that state cannot be serialized."""
+
+    def __init__(self, checks: Sequence[Check], subject: ProtocolSubject) -> None:
+        self._checks, self._subject = checks, subject
+        self._attributes = set(vars(ProtocolSubject(subject.source)))
+        self._state = _serialize(checks)
+
+    def is_current(self) -> bool:
+        """Return whether the checks are still in this state, and have stored nothing on the class under test."""
+        try:
+            return vars(self._subject).keys() == self._attributes and _serialize(self._checks) == self._state
+        except Exception:  # the checks now hold a value that they did not hold before
+            return False
+
+
+def has_imported_own_module(earlier: Collection[str]) -> bool:
+    """Return whether a module of the user's, other than those in ``earlier``, is imported.
+
+    No snapshot includes the state of such a module.
+    """
+    return any(is_own(name) for name in list(sys.modules) if name not in earlier)
+
+
+def _serialize(checks: Sequence[Check]) -> bytes:
+    out = io.BytesIO()
+    _StatePickler(out).dump((checks, random.getstate()))
+    return out.getvalue()
+
+
+class _StatePickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Serializes checks for comparison only.
+
+    cloudpickle adds the submodules that are imported at the time to each function, so its own output changes whenever
+    a check makes GoStore load another part.
+    """
+
+    def reducer_override(self, value: Any) -> Any:
+        if not isinstance(value, FunctionType) or (value.__module__ in sys.modules and "<" not in value.__qualname__):
+            return super().reducer_override(value)
+        state = [value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)]
+        if value.__module__ not in sys.modules:  # a file of the lab
+            state += [item for item in value.__globals__.items() if item[0] != "__builtins__"]
+        return str, (value.__qualname__,), state

@@ -1,0 +1,162 @@
+"""Model checking as a part of a lab's check, and the rules by which a search earns points.
+
+A search earns its points only if it has judged the class:
+
+* A complete search without a violation earns them.
+* A search that stops at the lab's limit has judged a bounded part. It earns them, and the result says how far it got.
+* A violation that a simulation reproduces fails the check.
+* A class that cannot be model-checked, a counterexample that cannot be replayed and a vacuous search earn nothing. The
+  check goes on nevertheless, because a violation that it finds later is more useful to the student.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Iterable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.check.specification import Specification
+from gostore.core.errors import BadRequest, GoStoreError, PolicyError
+from gostore.explore.diagnosis.turning_point import TurningPoint
+from gostore.explore.model.monitors import WAITS
+from gostore.explore.report import INTERRUPTED
+from gostore.explore.result import Exploration
+from gostore.explore.run import search
+from gostore.explore.search_config import parse_client_requests
+from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
+from gostore.lab.evidence import CheckEvidence, CutOffSearch
+from gostore.lab.random_orders import random_orders
+from gostore.viz.cluster.view_model import plural
+
+if TYPE_CHECKING:
+    from gostore.lab.class_under_test import ProtocolSubject
+
+UNLIMITED_S: Final = 1e9
+
+FUTURES_MAX: Final = 5_000
+"""The number of global states explored to find the step after which a violation was unavoidable."""
+
+NOT_SEARCHABLE: Final = "Replace that value with plain data, such as a counter in place of a generator."
+
+NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such as in a default argument or a module?"
+
+NEEDS_PEEK: Final = (
+    "the lab's invariant was not evaluated: the nodes' objects stay in the student's process, so it needs peek=..."
+)
+
+
+def model_check(subject: ProtocolSubject, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
+    """Model-check the class of ``subject``, and record on it what the search has covered and whether it earns points.
+
+    The arguments are those of :meth:`~gostore.lab.class_under_test.ProtocolSubject.explore`. Raises :class:`Wrong` for
+    a violation.
+    """
+    if spec.always is not None and spec.peek is None:
+        raise Inconclusive(NEEDS_PEEK, hint="This is a mistake in the lab's checks. Tell your teacher.")
+    try:
+        with_class = spec.replace(protocol=subject.program())
+        with subject.on_one_cpu():
+            result = search(with_class, start=start, worlds_max=worlds_max, limit_s=UNLIMITED_S)
+    except PolicyError as error:
+        _refuse_class(subject, spec, error, start, answers)
+        return
+    if result.stopped == INTERRUPTED:  # the search returns what it has seen, but a grade must not rest on that
+        raise KeyboardInterrupt
+    subject.evidence += _evidence_of(result, worlds_max)
+    if result.found is not None:
+        if result.continued is not None:
+            raise _continued_failure(result, start)
+        _replay_failure(subject, spec, result)
+        return
+    if answers and result.never:
+        raise Wrong(result.never, hint=UNANSWERED)
+    _account_for_gaps(subject, spec, result)
+    if answers and spec.ask:
+        _ask_all(subject, spec)
+
+
+def _evidence_of(result: Exploration, worlds_max: int) -> CheckEvidence:
+    bounds = {**result.checked.bounds, "worlds_max": worlds_max}
+    cut_off = (CutOffSearch(result.worlds, result.checked.seen["complete_fault_levels"]),) if result.stopped else ()
+    return CheckEvidence(result.checked.properties, (bounds,), {"searches": 1, "states": result.worlds}, cut_off)
+
+
+def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exploration) -> None:
+    """Withhold the points of a search without a violation if the class has kept it from evaluating the property."""
+    gap = result.vacuous or ("" if result.stopped else result.reason)
+    if not gap:
+        return
+    if not result.vacuous and spec.check == "agreement" and spec.peek is None:
+        # Whether all nodes catch up lies beyond the lab's bounds, even for a correct class.
+        subject.evidence += CheckEvidence(gaps=(gap,))
+    else:
+        hint = f"{UNANSWERED} The search lets {plural(spec.timers, 'timer')} expire."
+        subject.withhold_points(f"the search could not judge your class: {gap}", hint)
+
+
+def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyError, start: Any, answers: bool) -> None:
+    """Withhold the points of a class that the model checker rejects, and look for a failure in random runs instead.
+
+    Raises ``error`` if the class does not start in a simulation either, and :class:`Wrong` for a failure.
+    """
+    with subject.simulate_scenario(spec, 0) as cluster:
+        if cluster.failures:
+            raise error
+    subject.withhold_points(f"your class cannot be model-checked: {error.message}", NOT_SEARCHABLE)
+    if start is None:
+        random_orders(partial(subject.simulate_scenario, spec), spec, answers=answers)
+
+
+def _continued_failure(result: Exploration, start: Any) -> Wrong:
+    """Append a counterexample to the journal of the simulation ``start``, and return it as the check's failure."""
+    continued = result.continued
+    assert continued is not None, "the search began in a simulation"
+    for event in continued.events:
+        start.events.append(event)
+    point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
+    return Wrong(
+        f"{result.found}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,
+        about=continued.about, late=_describe_point(point), too_late=continued.event_of(point.step),
+    )  # fmt: skip
+
+
+def _replay_failure(subject: ProtocolSubject, spec: Specification, result: Exploration) -> None:
+    """Raise a counterexample as :class:`Wrong` if a simulation reproduces it. Otherwise, withhold the points."""
+    text = f"{result.found}, after {plural(len(result.steps), 'step')}"
+    try:
+        replay = result.replay()
+    except BadRequest:  # the class took other steps than in the search
+        replay = None
+    if replay is None or not replay.violation:
+        subject.withhold_points(f"the search found a failure that a replay does not reproduce ({text})", NOT_REPLAYABLE)
+        return
+    subject.searched = spec, str(result.token)
+    subject.clusters.append(replay.cluster)
+    point = replay.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
+    raise Wrong(
+        text, time_s=replay.cluster.sim.now, hint=UNANSWERED if WAITS in text else "", about=replay.about,
+        late=_describe_point(point), too_late=replay.event_of(point.step),
+    )  # fmt: skip
+
+
+def _describe_point(point: TurningPoint) -> str:
+    """Describe the step after which the violation was unavoidable, with the line of the class if it is known."""
+    return f"{point.hint}, with {point.source}" if point.hint and point.source else point.hint
+
+
+def _ask_all(subject: ProtocolSubject, spec: Specification) -> None:
+    """Send the requests of the search in one simulated run, which shows a student whose nodes stay silent why."""
+    with subject.simulate_scenario(spec, 1) as cluster:
+        names = spec.names
+
+        async def client(asks: Iterable[Any]) -> None:
+            for each in asks:
+                with contextlib.suppress(GoStoreError):
+                    await cluster.ask(names[each.node], each.kind, *each.args)
+
+        async def clients() -> None:
+            await asyncio.gather(*map(client, parse_client_requests(spec.ask, names)))
+
+        cluster.run(clients())
