@@ -94,17 +94,12 @@ class Answer(Verdict):
     def turning_point(self) -> Any:
         """Find the step after which the violation became unavoidable, whatever the order of the remaining messages.
 
-        This works for simulated runs of a protocol class. Raises :class:`BadRequest` if there is no violation, or if
-        the result does not come from such a run.
+        This works for runs of a protocol class, which it replays. Raises :class:`BadRequest` if there is no violation,
+        or if the result does not come from such a run.
         """
-        if hasattr(self.run, "turning_point"):
-            return self.run.turning_point(self.spec)
-        if hasattr(self.run, "recording"):
-            raise BadRequest(
-                "turning_point() needs a simulated run, and these nodes ran as real processes; replay their recording: "
-                "gs.replay(cluster.recording_sync(), answer.spec.replace(protocol=YourClass)).turning_point()"
-            )
-        raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
+        if not hasattr(self.run, "turning_point"):
+            raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
+        return self.run.turning_point(self.spec)
 
     def situations(self) -> Any:
         """Report which conditions that trigger common bugs occurred in this run, and which never did.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 import time
 from collections.abc import Iterator
@@ -12,7 +11,7 @@ from typing import Any, Final
 
 import click
 
-from gostore.cli.common import INPUT_FILE, command, escape_control_characters, print_json
+from gostore.cli.common import INPUT_FILE, command, escape_control_characters, json_or_text, print_json
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import EXIT_STATUS, INCONCLUSIVE, USAGE_STATUS, VIOLATED
 
@@ -95,7 +94,8 @@ def check(
         if model is None:
             raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
         history = as_model(history, custom_model or model)
-    result = judge(history, custom_model or model, strict, steps, FROM_HISTORY if initial is None else _value(initial))
+    first_value = FROM_HISTORY if initial is None else json_or_text(initial)
+    result = judge(history, custom_model or model, strict, steps, first_value)
     wall_s = round(time.perf_counter() - begin, 6)
     answer = answer_for(history, result, strict, steps)
     lines_shown = [result.text()] if answer.verdict == result.verdict.value else []
@@ -105,16 +105,6 @@ def check(
     print_json(summary | {"file": str(file), "model": history.model} | result.figures() | answer.verdict_fields())
     if not answer:
         sys.exit(NOT_FINE if answer.outcome == VIOLATED else UNKNOWN)
-
-
-def _value(text: str) -> Any:
-    """Parse a command-line value as JSON, or else keep it as a string. ``nil`` gives None, as in Jepsen histories."""
-    if text == "nil":
-        return None
-    try:
-        return json.loads(text)
-    except ValueError:
-        return text
 
 
 def _class(named: str) -> Any:
