@@ -33,7 +33,9 @@ class FailureTrace:
         for index, token_step in enumerate(told):
             step = resolve_token_step(walk, token_step)
             causes = [latest[step.node]] if step.node in latest else []
-            if step.kind in ("message", "double"):
+            if step.kind == "start":  # the step replaces the start that the initial state assumes
+                senders[step.node] = []
+            if step.kind in ("message", "double", "lose"):
                 sender, number = token_step[2]
                 course.sources[index] = source = senders[sender][number]
                 causes += source[:1] if source[0] >= 0 else ()

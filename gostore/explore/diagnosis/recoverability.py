@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Invariant, violation_in
 
 NO_MORE: Final = Budget()
 """The empty budget of a fault-free continuation: no timers, crashes or duplicates."""
@@ -150,7 +150,7 @@ class RecoverabilitySearch:
 
     def steps(self, world: GlobalState) -> list[Step]:
         """Return the steps that a fault-free continuation can take from ``world``."""
-        return [step for step in self.rules.steps(world) if step.kind != "request"]
+        return [step for step in self.rules.steps(world) if step.kind not in ("request", "lose")]
 
     def after(self, world: GlobalState, step: Step) -> GlobalState | None:
         """Return the global state that follows ``step``, or None if the step violates the property."""
@@ -165,14 +165,13 @@ class RecoverabilitySearch:
         if self.always is None:
             return False
         if world.nodes not in self._judged:
-            self._judged[world.nodes] = bool(evaluate_invariant(self.always, self.rules.apps(world.nodes)))
+            self._judged[world.nodes] = bool(violation_in(self.rules, self.always, world.nodes))
         return self._judged[world.nodes]
 
     def _is_stuck(self, world: GlobalState) -> bool:
-        """Return whether a final state has a request that should have been answered, with no timer left to do so."""
-        states = [self.rules.nodes.states[number] for number in world.nodes]
+        """Return whether a final state has a request that should have been answered, and that no timer can answer."""
         return (
             self.answers
-            and not any(state.timers for state in states)
             and bool(self.rules.clients.at_end(world.clients))
+            and self.rules.rescue.is_hopeless(world.nodes, world.clients, ())
         )

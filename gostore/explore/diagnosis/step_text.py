@@ -31,10 +31,11 @@ def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
     name = rules.nodes.names[step.node]
     if is_power_cut(step):
         forgotten = _forgotten(rules, world, step)
-        return (
-            f"{name} loses its power{' before a value is saved' if step.cut else ''}"
-            f"{f', and forgets {forgotten}' if forgotten else ''}"
-        )
+        moment = ""
+        if step.cut:
+            is_saved = rules.effects(world, step)[0].withheld
+            moment = " just after a value is saved" if is_saved else " before a value is saved"
+        return f"{name} loses its power{moment}{f', and forgets {forgotten}' if forgotten else ''}"
     done = _reaction(rules, step, rules.outcome(world, step))
     text = text_of(rules, world, step)
     if step.kind in ("message", "double"):
@@ -89,7 +90,10 @@ def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
     name = rules.nodes.names[step.node]
     before = rules.attributes(world).get(name, {})
     try:
-        after = rules.attributes(rules.after(world, step)).get(name, {})
+        following = rules.after(world, step)
+        if step.cut < 0:  # the loss shows only when the node is up again
+            following = rules.after(following, Step("restart", step.node))
+        after = rules.attributes(following).get(name, {})
     except ViolationFound:
         return ""
     lost = [f"{key} = {value}" for key, value in before.items() if key in after and after[key] != value]
@@ -110,11 +114,12 @@ def line_of(
     if outcome.failed is not None:
         facts = outcome.failed.facts or failure_facts(source, outcome.failed.callback, outcome.failed.error)
         return facts["line"], facts["text"]
-    if step.kind in ("crash", "restart"):
+    if step.kind in ("crash", "restart", "start", "lose"):
         return 0, ""
     acts = rules.nodes.acts(world.nodes[step.node], rules.event(world, step))
     if step.cut:
-        acts = [act for act in acts if act.kind == "save"][step.cut - 1 : step.cut]
+        write = rules.effects(world, step)[0].write
+        acts = [act for act in acts if act.kind == "save"][write - 1 : write]
     elif saves and (saved := [act for act in acts if act.kind == "save"]):
         acts = saved
     elif needed is not None:

@@ -11,7 +11,6 @@ from gostore.core.events import Event
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.model.transitions import Event as NodeEvent
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
 from gostore.lazy_views import load_view
@@ -25,8 +24,6 @@ if TYPE_CHECKING:
 
 STEP_S: Final = 0.001
 """The artificial time between two steps in the journal. The search itself knows only their order."""
-
-_START: Final = NodeEvent("start")
 
 
 class JournalContinuation:
@@ -99,8 +96,7 @@ class JournalContinuation:
         match step.kind:
             case "message" | "double":
                 message = rules.nodes.messages[step.what]
-                sender, content = rules.nodes.names[message.sender], content_of(message.data)
-                in_flight = next((entry for entry in self._open if entry[:3] == (sender, name, content)), None)
+                sender, in_flight = rules.nodes.names[message.sender], self._in_flight(step)
                 if in_flight is not None and step.kind == "message":
                     self._open.remove(in_flight)
                 number = in_flight[3].data["message"] if in_flight else 0
@@ -110,15 +106,28 @@ class JournalContinuation:
                 client, position = divmod(rules.clients.request(world.clients, step.what), REQUESTS_MAX)
                 ask = rules.clients.asks[client][position]
                 self._add(name, "request", operation=-1, name=ask.kind, args=[short(arg) for arg in ask.args])
-            case "crash" | "restart":
+            case "lose":
+                self._lose(step)
+            case "crash" | "restart" if rules.nodes.states[world.nodes[step.node]].app >= 0:
                 self._power_cut(name)
-                if step.kind == "crash":
-                    return
-        outcome = rules.outcome(world, step)
-        self._outcome(name, outcome.cuts[step.cut - 1] if step.cut else outcome)
+        until, *restart = rules.effects(world, step)
+        self._outcome(name, until)
         if step.cut:
             self._power_cut(name)
-            self._outcome(name, rules.nodes.after(outcome.cuts[step.cut - 1].state, _START))
+        for outcome in restart:
+            self._outcome(name, outcome)
+
+    def _in_flight(self, step: Step) -> tuple[str, str, bytes, Event] | None:
+        """Return the entry of the oldest message in flight that equals the message of ``step``, if there is one."""
+        names, message = self._rules.nodes.names, self._rules.nodes.messages[step.what]
+        wanted = names[message.sender], names[message.to], content_of(message.data)
+        return next((entry for entry in self._open if entry[:3] == wanted), None)
+
+    def _lose(self, step: Step) -> None:
+        if (entry := self._in_flight(step)) is not None:
+            self._open.remove(entry)
+            sender, receiver, _, sent = entry
+            self._add(sender, "drop", sent.id, peer=receiver, reason="down", bytes=sent.data["bytes"])
 
     def _asked(self, request: int) -> tuple[int, str]:
         """Return a request's operation number in the simulation's history (-1 if the search sent it), and its kind."""

@@ -157,7 +157,7 @@ class _TurningPointSearch:
         while self.lost_after > 0 and self._is_lost(self._course.worlds[self.lost_after - 1]):
             self.lost_after -= 1
         first = max(self.lost_after - 1, 0)
-        if last < 0 or is_power_cut(steps[first]):
+        if last < 0 or is_power_cut(steps[first]) or steps[first].kind == "lose":
             return min(first, last)
         begins = first == 0 and steps[0].kind == "timer"
         blamed = [index for index in range(first + begins, last) if not _only_repeats(self._course, index)]
