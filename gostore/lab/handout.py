@@ -88,7 +88,21 @@ _PROTOCOL = {
     "lab.toml": 'title = "An echo"\nkind = "protocol"\nclass_name = "Echo"\nseeds = 5\n',
     "checks.py": '''"""The public checks."""
 
+import gostore as gs
 from gostore.lab import Wrong, check
+
+
+class Echoes:
+    """A client gets its text back once from each of the two other nodes."""
+
+    initial = None
+
+    def step(self, state, operation):
+        return gs.check.REFUSED if operation.known and operation.result != [operation.argument] * 2 else state
+
+
+# The nodes, requests and property of the lab's game. A check searches them with echo.explore(SPECIFICATION, ...).
+SPECIFICATION = gs.Specification(nodes=3, channels="fifo", ask={"n1": [("say", "hello")]}, check=Echoes)
 
 
 @check(points=1, hint="Who waits for an answer?")

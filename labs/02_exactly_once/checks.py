@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 
+import gostore as gs
 from gostore.check import Outcome
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
@@ -166,6 +167,27 @@ def basics(post, rng):
     )
 
 
+SENT = {"n1": ["n1: first", "n1: second"], "n3": ["n3: only"]}
+
+
+def in_order(delivered):
+    """n2 delivers the texts of each sender at most once, and in the order in which they were sent."""
+    for sender, texts in SENT.items():
+        got = [text for text in delivered.get("n2", []) if text in texts]
+        if got != texts[: len(got)]:
+            return f"{sender} sent {texts}, and n2 delivered {got}"
+    return None
+
+
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    ask={sender: [("send", "n2", text) for text in texts] for sender, texts in SENT.items()},
+    timers=20,
+    check=Delivered(in_order),
+)
+NOT_SPECIFIED = "whether every text arrives in the end, and how many messages that takes"
+
+
 @check(points=2, hint="The network lost it. Who will notice?", once=True)
 def every_text_arrives(post, rng):
     """Directed: first nothing goes wrong, then messages are lost, then a link is cut for a minute."""
@@ -288,17 +310,7 @@ def the_order_is_that_of_sending(post, rng):
 @check(points=1, hint="Open the diagram at this moment. Follow this text from its sender.", once=True, given=True)
 def no_order_breaks_it(post, rng):
     """Every order of the messages of two senders, with two time-outs: the shortest failure."""
-    sent = {"n1": ["n1: first", "n1: second"], "n3": ["n3: only"]}
-
-    def in_order(delivered):
-        for sender, texts in sent.items():
-            got = [text for text in delivered.get("n2", []) if text in texts]
-            if got != texts[: len(got)]:
-                return f"{sender} sent {texts}, and n2 delivered {got}"
-        return None
-
-    asks = {sender: [("send", "n2", text) for text in texts] for sender, texts in sent.items()}
-    post.explore(3, ask=asks, check=Delivered(in_order), timers=2, worlds_max=40_000, answers=False)
+    post.explore(SPECIFICATION, timers=2, worlds_max=40_000, answers=False)
 
 
 @check(points=2, hint="Open the diagram at this moment. Follow this text from its sender.")

@@ -5,6 +5,7 @@ import functools
 from collections import Counter
 from contextlib import suppress
 
+import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
 from gostore.lab.adversary import Adversary, Allowed
@@ -81,6 +82,33 @@ def directed(function):
         return simplest(lambda: function(rumour, rng), lambda: calm(rumour, rng))
 
     return run
+
+
+TOLD = {"n1": ["rain", "snow"], "n2": ["sun"]}
+
+
+def no_text_twice_or_invented(lists):
+    """No node lists a text twice, or one that nobody tells."""
+    for node, heard in lists.items():
+        if not isinstance(heard, list | tuple | None):
+            return f"heard at {node} is {heard!r:.80}, not a list"
+        for text in heard or ():
+            if not any(text in texts for texts in TOLD.values()):
+                return f"{node} has heard {text!r}, which nobody told"
+            if heard.count(text) > 1:
+                return f"{node} lists {text!r} {heard.count(text)} times"
+    return None
+
+
+SPECIFICATION = gs.Specification(
+    nodes=5,
+    ask={node: [("tell", text) for text in texts] for node, texts in TOLD.items()}
+    | {node: ["heard"] * 3 for node in ("n3", "n4", "n5")},
+    timers=50,
+    always=no_text_twice_or_invented,
+    peek="heard",
+)
+NOT_SPECIFIED = "whether every node hears every text in time (a liveness property), and how many messages that takes"
 
 
 @check(points=1, hint="Follow one text in the diagram. Does it ever stop?", once=True)

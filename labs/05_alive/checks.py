@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 
+import gostore as gs
 from gostore.core.errors import Timeout
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 
@@ -84,6 +85,30 @@ def once(watch, rng, script, nodes=NODES, **options):
     with watch.simulate(nodes, rng, **options) as cluster:
         cluster.run(script(cluster, list(cluster.nodes)))
     return cluster
+
+
+NAMES = [f"n{number}" for number in range(1, NODES + 1)]
+
+
+def only_names_of_nodes(lists):
+    """Every answer to "alive" is a list of names of nodes."""
+    for node, answer in lists.items():
+        if answer is not None and (not isinstance(answer, list | tuple) or any(name not in NAMES for name in answer)):
+            return f"{node} answers {answer!r:.80}; expected a list of names"
+    return None
+
+
+# If messages may take any time, every failure detector can be made to suspect a running node (Chandra and Toueg, 1996).
+# A wrong list is therefore no safety violation.
+SPECIFICATION = gs.Specification(
+    nodes=NODES,
+    ask={node: ["alive"] * 5 for node in NAMES},
+    timers=50,
+    crashes=2,
+    always=only_names_of_nodes,
+    peek="alive",
+)
+NOT_SPECIFIED = "whether the lists are right: that depends on time, and here you can delay any message for ever"
 
 
 @check(points=2, hint=NOTICE, once=True, given=True)

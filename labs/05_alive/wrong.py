@@ -130,6 +130,11 @@ MISTAKES = [
         "dead for ever", "who_comes_back_is_listed", "n3 is back. Who tells the others?",
         ("elif [number, state] > self.known[name]:", "elif [number, state] > self.known[name] != [0, DEAD]:"),
     ),
+    Mistake(
+        "lists what it knows instead of the names", "a_dead_node_is_off_all_lists",
+        'request.reply(["n1", "n3"]), for example.',
+        ("[peer for peer, [_, state] in", "[[peer, state] for peer, [_, state] in"),
+    ),
     Mistake("compares wall clocks", "clocks_may_differ", "Set one clock back.", source=CLOCK),
     Mistake(
         "asks only directly", "a_cut_link_kills_nobody",

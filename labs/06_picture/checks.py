@@ -3,6 +3,7 @@
 import asyncio
 from itertools import product
 
+import gostore as gs
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, simplest
@@ -303,7 +304,7 @@ def busy(bank, rng):
 
 
 class Total:
-    """What three nodes offer, for a search over all orders: every picture shows all the money."""
+    """Every picture shows all the money of the three nodes."""
 
     initial = None
 
@@ -315,15 +316,23 @@ class Total:
         return state
 
 
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    channels="fifo",
+    ask={"n1": [("pay", "n2", 10)], "n2": [("pay", "n3", 20)], "n3": ["picture"]},
+    check=Total,
+)
+NOT_SPECIFIED = "whether each balance and channel of a picture is right, beyond their sum"
+
+
 @check(
     points=3, hint="Open the diagram at this moment. Which payment is counted twice, or never?", once=True, given=True
 )
 def no_order_breaks_it(bank, rng):
     """Every order of a few payments and one picture: the shortest failure."""
-    for payments in ({"n1": [10], "n2": [20]}, {"n1": [10, 20]}):
-        asks = {node: [("pay", "n3" if node == "n2" else "n2", amount) for amount in amounts]
-                for node, amounts in payments.items()}  # fmt: skip
-        bank.explore(3, ask={**asks, "n3": ["picture"]}, check=Total, channels="fifo", worlds_max=20_000)
+    bank.explore(SPECIFICATION, worlds_max=20_000)
+    one_payer = {"n1": [("pay", "n2", 10), ("pay", "n2", 20)], "n3": ["picture"]}
+    bank.explore(SPECIFICATION, ask=one_payer, worlds_max=20_000)
 
 
 @check(points=3, hint="Open the diagram at this moment. Which payment is counted twice, or never?")

@@ -20,6 +20,10 @@ INSIDE = "You are inside. Somebody asks."
 EQUAL = "Two asked at the same moment, with the same number. Who goes first?"
 BOTH = "Open the diagram at this moment. Who had said yes to both?"
 
+VISIT = ["enter", "leave"]
+SPECIFICATION = gs.Specification(nodes=3, ask={"n1": VISIT * 2, "n2": VISIT * 2, "n3": VISIT * 2}, check="lock")
+NOT_SPECIFIED = "how long a client waits, and how many messages an entry takes"
+
 
 async def turn(cluster, node, inside_s=0.002, **options):
     """One visit: enter, stay, leave."""
@@ -216,9 +220,8 @@ def alone(cluster, hint=""):
 @check(points=4, hint=BOTH, once=True)
 def no_order_breaks_it(turn_class, rng):
     """Every order of messages: two nodes come twice, then three nodes once. The failure shown is the shortest."""
-    visit = ["enter", "leave"]
-    turn_class.explore(3, ask={"n1": visit * 2, "n2": visit * 2}, check="lock", worlds_max=100_000)
-    turn_class.explore(3, ask={"n1": visit, "n2": visit, "n3": visit}, check="lock", worlds_max=100_000)
+    turn_class.explore(SPECIFICATION, ask={"n1": VISIT * 2, "n2": VISIT * 2}, worlds_max=100_000)
+    turn_class.explore(SPECIFICATION, ask={"n1": VISIT, "n2": VISIT, "n3": VISIT}, worlds_max=100_000)
 
 
 @check(points=2, hint=BOTH)

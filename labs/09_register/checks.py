@@ -16,6 +16,16 @@ MISSED = "What if this copy missed the last write?"
 WAITS = "How many answers does it have, and how many does it wait for?"
 TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.0, 0.02, 0.1], late_s=[0.0, 3.0], off=2, cut_off=2)
 
+WRITE, OVERWRITE, READ = ("write", "x", 1), ("write", "x", 2), ("read", "x")
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    ask={"n1": [WRITE, READ], "n2": [READ, READ], "n3": [OVERWRITE, READ]},
+    timers=20,
+    crashes=3,
+    check="register",
+)
+NOT_SPECIFIED = "whether any majority answers in time, and how many messages an operation takes"
+
 
 def play(register, rng, script, **options):
     """Run one directed schedule: ``script(cluster)``."""
@@ -429,13 +439,12 @@ def use(register, rng):
 @check(points=3, hint="Open the diagram at this moment. Which copies did each operation see?", once=True)
 def no_order_breaks_it(register, rng):
     """Every order of messages of a few operations, and one power cut: the shortest failure."""
-    write, read = ("write", "x", 1), ("read", "x")
-    for options in (
-        {"ask": {"n1": [write], "n2": [read, read]}},
-        {"ask": {"n1": [write], "n2": [("write", "x", 2), read]}},
-        {"ask": {"n1": [write], "n2": [read]}, "crashes": 1},
+    for ask, crashes in (
+        ({"n1": [WRITE], "n2": [READ, READ]}, 0),
+        ({"n1": [WRITE], "n2": [OVERWRITE, READ]}, 0),
+        ({"n1": [WRITE], "n2": [READ]}, 1),
     ):
-        register.explore(3, check="register", timers=0, worlds_max=25_000, **options)
+        register.explore(SPECIFICATION, ask=ask, timers=0, crashes=crashes, worlds_max=25_000)
 
 
 @check(points=2, hint="Open the diagram at this moment. Which copies did each operation see?")

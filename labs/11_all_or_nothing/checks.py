@@ -3,7 +3,9 @@
 import asyncio
 import itertools
 
+import gostore as gs
 from gostore.check import Outcome
+from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError, RequestFailed
 from gostore.lab import Wrong, asked, check, last_fault, request_events, simplest
 from gostore.lab.adversary import Adversary, Allowed
@@ -197,6 +199,79 @@ async def begun(cluster, client, changes, late="n3"):
     asking = asyncio.create_task(client.transfer("n1", changes))
     await cluster.sleep(0.2)
     return asking
+
+
+# n2 can pay for the first or for the second, but not for both. Each choice of them gives other balances.
+TRANSFERS = [{"n2": -600, "n3": 600}, {"n2": -500, "n1": 500}, {"n2": -7, "n3": 7}]
+
+
+def applied(node, balance):
+    """Return the positions in TRANSFERS of those that give ``node`` this balance, or None if no choice of them does."""
+    mine = [index for index, changes in enumerate(TRANSFERS) if node in changes]
+    for size in range(len(mine) + 1):
+        for choice in itertools.combinations(mine, size):
+            if balance == START + sum(TRANSFERS[index][node] for index in choice):
+                return frozenset(choice)
+    return None
+
+
+def credited(node, balance):
+    """Return the transfers whose money has arrived at ``node``. A payer may set money aside before the decision."""
+    return frozenset(index for index in applied(node, balance) or () if TRANSFERS[index][node] > 0)
+
+
+def can_pay(done):
+    return START + sum(TRANSFERS[index]["n2"] for index in done) >= 0
+
+
+def no_money_is_created(balances):
+    """No balance is below 0, no transfer counts twice, and no money arrives that its payer does not have."""
+    balances = {node: balance for node, balance in balances.items() if balance is not None}
+    for node, balance in balances.items():
+        if type(balance) is not int or balance < 0:
+            return f"{node} has a balance of {balance!r}"
+        if applied(node, balance) is None:
+            return f"{node} had {START} and has {balance}; no choice of the transfers explains it"
+    if not can_pay({index for node, balance in balances.items() for index in credited(node, balance)}):
+        return f"n1 has {balances['n1']} and n3 has {balances['n3']}, but n2 had only {START} to pay them"
+    return None
+
+
+class Decisions:
+    """The transfers that were answered with True can all be paid, and no balance shows money of a refused one."""
+
+    name = "decisions"
+    initial = (frozenset(), frozenset())  # the transfers that are known to be done, and to be refused
+
+    def step(self, state, operation):
+        done, refused = state
+        if not operation.known:
+            return state
+        if operation.kind == "balance":
+            done |= credited(operation.process.partition("/")[0], operation.result)
+        elif operation.result is True:
+            done |= {TRANSFERS.index(operation.argument)}
+        elif operation.result is False:
+            refused |= {TRANSFERS.index(operation.argument)}
+        else:
+            return REFUSED
+        return (done, refused) if can_pay(done) and not done & refused else REFUSED
+
+
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    ask={
+        "n1": [("transfer", TRANSFERS[0]), ("transfer", TRANSFERS[2]), "balance"],
+        "n3": [("transfer", TRANSFERS[1]), "balance", "balance"],
+        "n2": ["balance"] * 3,
+    },
+    timers=50,
+    crashes=3,
+    check=Decisions,
+    always=no_money_is_created,
+    peek="balance",
+)
+NOT_SPECIFIED = "whether a decided transfer is done on all its nodes in the end (a liveness property)"
 
 
 @check(points=2, hint=PAYS, once=True)

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import contextmanager
 
+import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, Allowed, two_stand
@@ -427,7 +428,7 @@ def no_order_breaks_it(leader, rng):
     """Every order of messages among three nodes, with two time-outs and a power cut: the shortest failure."""
 
     with hinted():
-        leader.explore(3, always=one_name, peek="leader", timers=2, crashes=1, worlds_max=40_000)
+        leader.explore(SPECIFICATION, timers=2, crashes=1, worlds_max=40_000)
 
 
 @contextmanager
@@ -444,6 +445,7 @@ def hinted():
 
 
 def one_name(answers):
+    """No two nodes name different leaders for one term."""
     names = {}
     for node, answer in answers.items():
         if answer is not None and not is_answer(answer):
@@ -455,8 +457,13 @@ def one_name(answers):
     return None
 
 
+SPECIFICATION = gs.Specification(nodes=3, timers=50, crashes=5, always=one_name, peek="leader")
+NOT_SPECIFIED = "whether a leader is elected in time, and stays while all is well"
+
+
 def any_order_of_a_later_election(leader, rng):
     """Every order of messages from a moment on at which a leader was elected and then falls silent."""
+    later = SPECIFICATION.replace(channels="fifo", crashes=0)
 
     async def silent(cluster, nodes, last_s):
         """What the leader has sent is under way; the others begin to miss it."""
@@ -479,8 +486,7 @@ def any_order_of_a_later_election(leader, rng):
         with leader.simulate(3, rng, channels="fifo") as cluster:
             cluster.run(scene(cluster, list(cluster.nodes), last_s))
             with hinted():
-                leader.explore(3, start=cluster, always=one_name, peek="leader", channels="fifo", worlds_max=10_000,
-                               **more)  # fmt: skip
+                leader.explore(later, start=cluster, worlds_max=10_000, **more)
 
 
 @check(points=3, hint=VOTED, directed=any_order_of_a_later_election)

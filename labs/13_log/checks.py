@@ -2,6 +2,8 @@
 
 import asyncio
 
+import gostore as gs
+from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, Allowed, crash_after_vote, two_stand
@@ -174,6 +176,42 @@ async def calm_end(cluster, client, nodes):
             await cluster.faults.restart(node)
     await client.append("the end", nodes, hint="Everything works again. Who waits for whom?")
     await cluster.sleep(2.0)
+
+
+COMMANDS = {"n1": ["a", "x"], "n2": ["b", "x"], "n3": ["c", "x"]}
+
+
+def one_log(delivered):
+    """Each number has one command and each command one number, on all nodes, and no node skips a command."""
+    commands, numbers = {}, {}
+    for node, entries in delivered.items():
+        for entry in entries:
+            if not (isinstance(entry, list | tuple) and len(entry) == 2 and isinstance(entry[0], int)):
+                return f"{node} delivered {entry!r}; expected [number, command]"
+            number, command = entry
+            if not any(command in wanted for wanted in COMMANDS.values()):
+                return f"{node} delivered {command!r}, and no client has asked for that"
+            first, other = commands.setdefault(number, (command, node))
+            if first != command:
+                return f"number {number} is {first!r} at {other} and {command!r} at {node}"
+            if numbers.setdefault(command, number) != number:
+                return f"{command!r} is there twice, as number {numbers[command]} and number {number}"
+    for node, entries in delivered.items():
+        mine = {number for number, _ in entries}
+        if skipped := [number for number in commands if number < max(mine) and number not in mine]:
+            return f"{node} delivered number {max(mine)} and never {skipped[0]}"
+    return None
+
+
+# A node that does not lead refuses, so each client repeats its commands.
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    ask={node: [("append", command) for command in commands] * 3 for node, commands in COMMANDS.items()},
+    timers=50,
+    crashes=3,
+    check=Delivered(one_log),
+)
+NOT_SPECIFIED = "whether a command is decided in time, and whether its client is told the right number"
 
 
 @check(points=2, hint="Two nodes are off. Are three of five enough?", once=True)

@@ -8,6 +8,8 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
 
+import gostore as gs
+from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
 from gostore.lab.sandbox.client import RemoteProgram
@@ -177,6 +179,32 @@ def judge(cluster, said, honest, hint):
 def said_by(cluster, speaker):
     """The request to say something, so that a picture shows what became of it."""
     return request_events(cluster, asked(cluster, speaker, "say"))
+
+
+def honest_nodes_agree(delivered):
+    """n1, n2 and n3 deliver at most one text of each speaker, the same one, and none that an honest node never said."""
+    texts = {}
+    for node in HONEST:
+        speakers = []
+        for value in delivered.get(node, []):
+            if not (isinstance(value, list | tuple) and len(value) == 2 and isinstance(value[0], str)):
+                return f"{node} delivered {value!r}; expected [speaker, text]"
+            speaker, text = value
+            if speaker in speakers:
+                return f"{node} delivered two texts of {speaker}, the second is {text!r}"
+            speakers.append(speaker)
+            if speaker != LIAR and ("say", text) not in SAID.get(speaker, []):
+                return f"{node} delivered {text!r} as a text of {speaker}, who did not say it"
+            first, other = texts.setdefault(speaker, (text, node))
+            if first != text:
+                return f"of {speaker}, {other} delivered {first!r}, and {node} {text!r}"
+    return None
+
+
+# n4 equivocates: it says two texts, and the network chooses who hears which of them.
+SAID = {LIAR: [("say", YES), ("say", NO)], "n1": [("say", "the river is high")]}
+SPECIFICATION = gs.Specification(nodes=4, ask=SAID, check=Delivered(honest_nodes_agree))
+NOT_SPECIFIED = "whether all deliver in the end (a liveness property), and other lies than n4's two texts"
 
 
 @check(points=2, hint=WAITS, once=True)

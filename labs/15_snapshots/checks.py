@@ -3,6 +3,8 @@
 import asyncio
 from itertools import pairwise
 
+import gostore as gs
+from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, Allowed, crash_after_vote, two_stand
@@ -200,6 +202,56 @@ async def all_restart(cluster, nodes):
         await cluster.faults.power_cut(node)
     for node in nodes:
         await cluster.faults.restart(node)
+
+
+# Each amount has its own decimal digit, so a total shows which requests have counted, and how often.
+ADDS = [("add", "ann", 1, "money", 1), ("add", "bob", 1, "money", 10)]
+TOTALS = (0, 1, 10, 11)
+ORDERS = [{(1, 1), (10, 11)}, {(10, 10), (1, 11)}]  # (amount, answer) if ann is first, and if bob is
+
+
+def totals_agree(shown):
+    """No node counts a request twice, and all nodes count the requests in the same order."""
+    totals = {}
+    for node, answer in shown.items():
+        if answer is None:
+            continue
+        total = answer.get("money", 0) if isinstance(answer, dict) else None
+        if type(total) is not int or total not in TOTALS:
+            return f"{node} shows {answer!r:.80}, but ann adds 1 and bob adds 10, once each"
+        totals[total] = node
+    if 1 in totals and 10 in totals:
+        return f"{totals[1]} has counted only the request of ann, and {totals[10]} only that of bob"
+    return None
+
+
+class Answers:
+    """A repeated request gets its first answer, and of two requests, exactly one sees the other in its total."""
+
+    name = "answers"
+    initial = frozenset()  # (amount, total) of each request that was answered
+
+    def step(self, state, operation):
+        if not operation.known:
+            return REFUSED  # a former leader need not answer; whether the request has counted shows in later totals
+        amount, total = operation.argument[-1], operation.result
+        if type(total) is not int:
+            return REFUSED
+        state |= {(amount, total)}
+        return state if any(state <= answers for answers in ORDERS) else REFUSED
+
+
+# A node that does not lead refuses, so ann and bob repeat their requests at every node.
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    ask={node: adds * 3 for node, adds in {"n1": ADDS, "n2": ADDS[::-1], "n3": ADDS}.items()},
+    timers=50,
+    crashes=3,
+    check=Answers,
+    always=totals_agree,
+    peek="totals",
+)
+NOT_SPECIFIED = "whether requests are answered in time, and snapshots, which need more requests than a game has"
 
 
 @check(points=2, hint="The client didn't hear you and asks again.", once=True)

@@ -3,6 +3,8 @@
 import asyncio
 from itertools import pairwise
 
+import gostore as gs
+from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, Allowed
@@ -219,6 +221,60 @@ async def moved(cluster, clients):
     await clients.move("a", 2)
     await clients.add("bob")
     await clients.add("bob", "bananas")
+
+
+# Each amount has its own decimal digit, so a total shows which requests have counted, and how often.
+ADDS = [("add", "ann", 1, "apples", 1), ("add", "bob", 1, "apples", 10)]
+TOTALS = (0, 1, 10, 11)
+ORDERS = [{(1, 1), (10, 11)}, {(10, 10), (1, 11)}]  # (amount, answer) if ann is first, and if bob is
+
+
+def totals_agree(shown):
+    """No node counts a request twice, and all nodes count the requests in the same order."""
+    totals = {}
+    for node, answer in shown.items():
+        if answer is None:
+            continue
+        total = answer.get("apples", 0) if isinstance(answer, dict) else None
+        if type(total) is not int or total not in TOTALS:
+            return f"{node} shows {answer!r:.80}, but ann adds 1 and bob adds 10, once each"
+        totals[total] = node
+    if 1 in totals and 10 in totals:
+        return f"{totals[1]} has counted only the request of ann, and {totals[10]} only that of bob"
+    return None
+
+
+class Answers:
+    """A repeated request gets its first answer, and of two requests, exactly one sees the other in its total."""
+
+    name = "answers"
+    initial = frozenset()  # (amount, total) of each request that was answered
+
+    def step(self, state, operation):
+        if not operation.known:
+            return REFUSED  # a former leader need not answer; whether the request has counted shows in later totals
+        if operation.kind == "move":
+            return state if operation.result is True else REFUSED
+        amount, total = operation.argument[-1], operation.result
+        if type(total) is not int:
+            return REFUSED
+        state |= {(amount, total)}
+        return state if any(state <= answers for answers in ORDERS) else REFUSED
+
+
+# A node may refuse, so ann, bob and the administrator repeat their requests at every node.
+SPECIFICATION = gs.Specification(
+    nodes=[*GROUPS[1], *GROUPS[2]],
+    ask={node: ADDS * 3 for node in GROUPS[1]}
+    | {node: ADDS[::-1] * 3 for node in GROUPS[2]}
+    | {f"{node}/administrator": [("move", 1, "a", 2)] * 3 for group in GROUPS.values() for node in group},
+    timers=50,
+    crashes=3,
+    check=Answers,
+    always=totals_agree,
+    peek="totals",
+)
+NOT_SPECIFIED = "whether requests are answered and a move ends in time, and a shard that moves more than once"
 
 
 @check(points=2, hint=THERE, once=True)
