@@ -8,11 +8,11 @@ branch.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
 
-from gostore.core.errors import BadRequest
-from gostore.explore.counterexample_token import Token, Walk, encode_steps, hash_of, shrink_counterexample, text_of
+from gostore.core.errors import BadRequest, PolicyError
+from gostore.explore.counterexample_token import Token, Walk, encode_steps, shrink_counterexample, text_of
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.object_states import HiddenStateFound
@@ -56,6 +56,8 @@ class Position:
     """The label of the option that led to this position."""
     wrong: str = ""
     kind: str = ""
+    after_loss: bool = False
+    """Whether a message was dropped on the way here, so that a request may remain unanswered."""
     children: list[int] = field(default_factory=list)
 
 
@@ -70,20 +72,26 @@ class Option:
     off: str = ""
 
 
+def with_invariant(found: Setup, always: Invariant | None) -> Setup:
+    """Return ``found`` with the invariant ``always`` in its specification, or ``found`` itself if that is None."""
+    return found if always is None else replace(found, spec=found.spec.replace(always=always, peek=found.peek))
+
+
 class Game:
     """A tree of executions that a player explores, and the current position in it.
 
-    ``budget`` limits the timer expiries, crashes and duplicated messages. ``answers`` selects the random sequence,
-    which must match that of the search when a counterexample is played.
+    The game checks the properties of ``found.spec``; ``always`` replaces its invariant. ``budget`` limits the timer
+    expiries, crashes and duplicated messages. ``answers`` selects the random sequence, which must match that of the
+    search when a counterexample is played. Raises :class:`PolicyError` if a node fails while it starts.
     """
 
     def __init__(self, found: Setup, budget: Budget, always: Invariant | None = None, answers: str = "any") -> None:
-        self.found = found
-        self.always = always
+        self.found = with_invariant(found, always)
+        self.always = self.found.spec.always
         self.positions: list[Position] = []
         self.at = 0
         self._budget = budget
-        self._answers = answers
+        self.answers = answers
         self._stale = True
         self._safely(lambda: None)
 
@@ -150,18 +158,28 @@ class Game:
         walk = parent.walk.copy()
         step = walk.step_of(("message", *told[1:]) if told[0] == "lose" else told)._replace(kind=told[0])
         rules, before = walk.rules, walk.world
+        if step.kind == "request" and step.what not in rules.clients.can_ask(before.clients):
+            raise BadRequest(f"a client of {self.names[step.node]} sends a request before it has its previous reply")
         position = Position(
             number, parent.number, told, self._sentence(rules, before, step), before, step,
             _outcomes(rules, before, step), walk, self._words(rules, before, step),
+            after_loss=parent.after_loss or step.kind == "lose",
         )  # fmt: skip
         try:
             walk.take(step)
         except ViolationFound as error:
             position.wrong, position.kind = str(error), error.kind
-            return position
-        if self.always is not None and (wrong := evaluate_invariant(self.always, rules.apps(walk.world.nodes))):
-            position.wrong, position.kind = wrong, "always"
+        else:
+            self._judge(position)
         return position
+
+    def _judge(self, position: Position) -> None:
+        """Record in ``position`` whether its global state violates the invariant, or is a deadlock."""
+        rules, world = position.walk.rules, position.walk.world
+        if self.always is not None and (wrong := evaluate_invariant(self.always, rules.apps(world.nodes))):
+            position.wrong, position.kind = wrong, "always"
+        elif not position.after_loss and rules.is_stuck(world):
+            position.wrong, position.kind = rules.clients.at_end(world.clients), "waits"
 
     # A step may reveal more node state to track (Depends); all positions are then rebuilt.
 
@@ -178,10 +196,17 @@ class Game:
         return self.found.settled(again)
 
     def _rebuild(self) -> None:
-        rules = self.found.rules(NETWORKS[self.found.channels], self._budget, self._answers)
+        rules = self.found.rules(NETWORKS[self.found.channels], self._budget, self.answers)
+        try:
+            rules.first()
+        except ViolationFound as error:
+            if error.kind == "failed":
+                raise PolicyError(str(error)) from None
+            raise BadRequest(f"there is nothing to play, as the check fails when the nodes start: {error}") from None
         walk = Walk(rules)
         words = "All nodes have started." if self.found.start is None else "So far, all is as in the recording."
         first = Position(0, None, None, words, walk.world, None, (), walk)
+        self._judge(first)
         rebuilt = [first]
         for old in self.positions[1:]:
             assert old.parent is not None
@@ -286,23 +311,20 @@ class Game:
         return encode_steps(rules, shrink_counterexample(rules, failure, self.always).steps)
 
     def token(self) -> Token:
-        """Return the current execution as a token that :func:`gostore.explore.replay.counterexample.replay` can
-        replay.
-        """
+        """Return the current execution as a replay token, which also stores the specification."""
         config, rules = self.found, self.now.walk.rules
         if config.start is not None:
             raise BadRequest("this game begins in the middle of a recording, so its steps cannot be saved as a token")
-        classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
-        check = config.check if isinstance(config.check, str) else None
-        return Token(
-            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks, check,
-            encode_steps(rules, self.steps()), self.now.wrong, self.now.kind, classes,
-        )  # fmt: skip
+        return Token.of(config, rules, self.steps(), self.now.wrong, self.now.kind)
+
+    def invariant_argument(self) -> dict[str, Any]:
+        """Return what the invariant receives at the current position: each running node's object or reply, by name."""
+        return self._safely(lambda: self.now.walk.rules.apps(self._world(self.now).nodes))
 
     def guilty(self) -> list[str]:
         """Return a minimal list of nodes whose states violate the invariant. Call this only if it is violated."""
         assert self.always is not None
-        always, apps = self.always, self.now.walk.rules.apps(self._world(self.now).nodes)
+        always, apps = self.always, self.invariant_argument()
         return minimal_failing_subset(
             list(apps), lambda names: evaluate_invariant(always, {name: apps[name] for name in names})
         )

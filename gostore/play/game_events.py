@@ -155,17 +155,21 @@ class GameJournal:
     def judged(self) -> tuple[str, list[Event]]:
         """Return the check's description of the violation, and the events that together show it."""
         game, now = self._game, self._game.now
-        check = game.found.check
+        spec = game.found.spec
+        check = spec.check
         match now.kind:
             case "check" if isinstance(check, str):
-                result = check_run(self._delivered if check in CHECKS else self.history, check)
-                if not result and result.verdict != "unknown":
+                if check in CHECKS:
+                    result = check_run(self._delivered, check)
+                else:
+                    result = check_run(self.history, check, kinds=spec.kinds, initial=spec.initial)
+                if result.verdict == "not":
                     return result.sentence, [event for fact in result.about if (event := self._event_of(fact))]
             case "check" if isinstance(check, Delivered) and self._delivered:
                 return now.wrong, [delivery.event for delivery in minimal_failing_subset(self._delivered, check)]
             case "always" if game.always is not None:
                 last = {event.node: event for event in self.events}
-                return now.wrong, [last[name] for name in game.guilty()]
+                return now.wrong, [last[name] for name in game.guilty() if name in last]
             case "waits":
                 return now.wrong, [self._latest_event[operation.id] for operation in self._open.values()]
         return now.wrong, self.latest[-1:]

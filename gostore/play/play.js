@@ -39,8 +39,8 @@ function show(model, element) {
   const back = button("◀ Back", "Left arrow, or u", () => undo());
   const forward = button("Forward ▶", "Right arrow", () => redo());
   const again = button("Start again", "Forgets all branches", () => send({ type: "again" }));
-  const search = button("Show me how it breaks", "Searches all orders for the shortest failure", () => {
-    note.textContent = "Searching all orders …";
+  const search = button("Show me how it breaks", "Searches the orders of steps for a short failure", () => {
+    note.textContent = "Searching …";
     send({ type: "search" });
   });
   const lights = make("div", { class: "gs-lights" });
@@ -52,7 +52,8 @@ function show(model, element) {
   tree.setAttribute("aria-hidden", "true"); // the arrow keys offer the same navigation
   const diagram = make("div", { class: "gs-play-diagram" });
   const controls = make("div", { class: "gs-controls" }, back, forward, again, search, lights);
-  root.append(make("h3", {}, model.get("title")), controls, note, wrong, says, cards.element, tree, diagram);
+  const scope = make("div", { class: "gs-scope" }, ...model.get("scope").map((line) => make("p", {}, line)));
+  root.append(make("h3", {}, model.get("title")), scope, controls, note, wrong, says, cards.element, tree, diagram);
 
   const view = () => model.get("view");
   const childrenOf = (number) => view().tree.flatMap(([parent], child) => (parent === number ? [child] : []));
@@ -144,7 +145,10 @@ function show(model, element) {
     says.textContent = now.steps ? `${now.steps}. ${now.says}` : now.says;
     wrong.textContent = now.wrong;
     note.textContent = now.note || HELP;
-    lights.replaceChildren(...now.lights.map(([name, fine]) => make("span", { "data-fine": fine, title: fine ? "fine" : "broken" }, name)));
+    lights.replaceChildren(...now.lights.map(([name, fine]) => {
+      if (now.pending.includes(name)) return make("span", { "data-fine": "pending" }, `${name} (not evaluated yet)`);
+      return make("span", { "data-fine": fine, title: fine ? "holds so far" : "violated" }, name);
+    }));
     back.disabled = now.tree[now.at][0] === null;
     forward.disabled = !childrenOf(now.at).length;
     drawOptions();

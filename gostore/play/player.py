@@ -11,19 +11,22 @@ from typing import Any, Final
 
 import traitlets
 
+from gostore.check.initial_value import FROM_HISTORY
+from gostore.check.specification import BUDGET_MAX, Specification
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.events import Event
-from gostore.explore import explore
-from gostore.explore.counterexample_token import Token
+from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.recording_replay import RecordingReplay, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.subsumption_search import Invariant
-from gostore.explore.search_config import Setup, setup
+from gostore.explore.search_config import Setup, parse_client_requests, setup_for
+from gostore.play.checked_properties import describe_checked, has_property, lights_of
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
 from gostore.play.game_events import GameJournal
 from gostore.play.request_discovery import ROUNDS, find_request_kinds, infer_check
+from gostore.play.violation_search import find_violation
 from gostore.protocol import prepare
 from gostore.recordings.recorder import BEGUN
 from gostore.recordings.recording import Recording, as_recording
@@ -35,8 +38,6 @@ from gostore.viz.widget_base import FallbackWidget
 
 LIMIT_S: Final = 10.0
 """The time limit of the search behind the button "Show me how it breaks"."""
-SEARCHED: Final = 3
-"""The maximum number of clients, and of requests per client, in the search behind "Show me how it breaks"."""
 KEEP_S: Final = 1.5
 """The idle time before the notebook's saved image of the game is updated. Rewriting the output disturbs a player."""
 WIDTH_PX: Final = 720
@@ -49,30 +50,42 @@ BEFORE: Final = 30
 
 
 class Player(FallbackWidget):
-    """The notebook widget for an interactive game; see :func:`play`. ``game`` holds its tree of positions."""
+    """The notebook widget for an interactive game; see :func:`play`. ``game`` holds its tree of positions.
+
+    ``not_checked`` names what the class must do beyond the game's properties, such as "whether it answers in time".
+    """
 
     _esm = build_widget_module(HOME / "cards.js", Path(__file__).with_name("play.js"))
     _css = (HOME / "cards.css").read_text(encoding="utf-8") + Path(__file__).with_name("play.css").read_text("utf-8")
     title = traitlets.Unicode().tag(sync=True)
     names = traitlets.List(traitlets.Unicode()).tag(sync=True)
+    scope = traitlets.List(traitlets.Unicode()).tag(sync=True)
+    """The lines that say what the game checks, and what it does not."""
     view = traitlets.Dict().tag(sync=True)
     """The current position, as the data that the front end draws."""
     picture = traitlets.Unicode().tag(sync=True)
     """The space-time diagram of the current position, as SVG. It is large, so it is sent after ``view``."""
 
     def __init__(
-        self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = "any"
-    ) -> None:
-        self._config, self.budget, self._always, self._answers = found, budget, always, answers
+        self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = "any", *,
+        not_checked: str = "",
+    ) -> None:  # fmt: skip
         self.game = Game(found, budget, always, answers)
+        self._config, self.budget, self.not_checked = self.game.found, budget, not_checked
         self._options: list[Option] = []
         self._keeper: asyncio.TimerHandle | None = None
         self._wrong = ""
-        super().__init__(title=title, names=list(found.names))
+        scope = [describe_checked(self.spec), *([f"Not checked: {not_checked}."] if not_checked else [])]
+        super().__init__(title=title, names=list(found.names), scope=scope)
         self._draw()
         self.on_msg(self._on_message)
 
     # the public interface
+
+    @property
+    def spec(self) -> Specification:
+        """The specification of the game: its nodes, requests and properties."""
+        return self._config.spec
 
     @property
     def token(self) -> str:
@@ -87,7 +100,7 @@ class Player(FallbackWidget):
         """
         if not self.game.now.wrong:
             return None
-        return schedule_of(replace(self.game.token(), steps=self.game.fewest()), self._config, self._always)
+        return schedule_of(replace(self.game.token(), steps=self.game.fewest()), self._config, self.game.always)
 
     @property
     def steps(self) -> list[str]:
@@ -104,7 +117,15 @@ class Player(FallbackWidget):
         return self.space_time().save(path)
 
     def __repr__(self) -> str:
-        return f"<{self.title}: {self._wrong or f'{len(self.steps)} steps, nothing is wrong'}>"
+        if self._wrong:
+            return f"<{self.title}: {self._wrong}>"
+        if not has_property(self.spec):
+            status = "no property is checked"
+        elif self.view["pending"]:
+            status = f"not evaluated yet: {', '.join(self.view['pending'])}"
+        else:
+            status = "what the game checks holds" if self.not_checked else "nothing is wrong"
+        return f"<{self.title}: {len(self.steps)} steps, {status}>"
 
     # messages from the front end
 
@@ -117,7 +138,7 @@ class Player(FallbackWidget):
                 case {"type": "go", "to": int(number)}:
                     self.game.go(number)
                 case {"type": "again"}:
-                    self.game = Game(self._config, self.budget, self._always, self._answers)
+                    self.game = Game(self._config, self.budget, answers=self.game.answers)
                 case {"type": "search"}:
                     note = self._search()
                 case _:
@@ -128,16 +149,14 @@ class Player(FallbackWidget):
         self._keep_soon()
 
     def _search(self) -> str:
-        """Search for the shortest counterexample, load it into the game, and return a message for the player."""
-        result = explore(
-            self._config.programs[0], len(self.names), ask=_first_requests(self._config), check=self._config.check,
-            always=self._always, timers=min(self.budget.timers, 3), crashes=min(self.budget.crashes, 1),
-            others=dict(zip(self.names, self._config.programs, strict=True)), channels=self._config.channels,
-            limit_s=LIMIT_S,
-        )  # fmt: skip
-        if result.token is None:
-            return result.sentence
-        return self.load(Token.parse(result.token).steps)
+        """Search for a short counterexample, load it into the game, and return a message for the player."""
+        answer = find_violation(self._config, self.budget, LIMIT_S, is_partial=bool(self.not_checked))
+        if answer.token is None:
+            return answer.sentence
+        if answer.token.answers == self.game.answers:
+            return self.load(answer.token.steps)
+        self.game = Game(self._config, self.budget, answers=answer.token.answers)
+        return f"{self.load(answer.token.steps)} The nodes draw other random numbers here, so a new game has begun."
 
     def begin(self, steps: Iterable[GameTokenStep], note: str) -> None:
         """Take ``steps`` from the start, let the player continue from there, and show the message ``note``."""
@@ -148,7 +167,7 @@ class Player(FallbackWidget):
         """Add ``steps`` as a branch, go back to the start, and return a sentence that says where they lead."""
         self.game.load(steps)
         end = self.game.at
-        wrong = GameJournal(self.game).sentence()
+        wrong = GameJournal(self.game).sentence() or "No violation"
         self.game.at = 0
         return f"{wrong}, after {len(self.game.path(end)) - 1} steps. Press the right arrow to see them."
 
@@ -165,16 +184,18 @@ class Player(FallbackWidget):
         if now.wrong:
             fewer = len(game.fewest())
             says += f". You broke it in {steps} steps." + (
-                f" {fewer} are enough." if fewer < steps else " Nobody needs fewer."
+                f" {fewer} are enough." if fewer < steps else " Each of them is needed."
             )
         before = game.positions[now.parent] if now.parent is not None else now
+        lights = lights_of(game, story)
         self.view = {
             "at": game.at, "steps": steps, "says": says, "note": note, "wrong": self._wrong,
             "nodes": self._nodes(game.attributes(now), story.events), "before": self._nodes(game.attributes(before)),
             "flight": self._flight(),
             "options": [[o.node, o.kind, o.words, o.off] for o in self._options],
             "tree": [[p.parent, p.words, bool(p.wrong)] for p in game.positions],
-            "lights": self._lights(),
+            "lights": [[light.name, not light.violated] for light in lights],
+            "pending": [light.name for light in lights if not light.evaluated],
         }  # fmt: skip
         self.picture = story.diagram(self._wrong or self.title, WIDTH_PX).svg()
 
@@ -195,17 +216,6 @@ class Player(FallbackWidget):
         text, _, sender = now.arrives.rpartition(" ← ") if " ← " in now.arrives else (now.arrives, "", "")
         return [sender or None, self.names[now.step.node], text.removeprefix("ask: ")]
 
-    def _lights(self) -> list[list[Any]]:
-        """Return [name, passing] for each check at the current position, for the status lights."""
-        lights = []
-        kind = self.game.now.kind
-        if self._config.check is not None:
-            name = self._config.check if isinstance(self._config.check, str) else "check"
-            lights.append([name, kind != "check"])
-        if self._always is not None:
-            lights.append([getattr(self._always, "__name__", "always").replace("_", " "), kind != "always"])
-        return [*lights, ["no exception", kind != "failed"]]
-
     # the static image that is saved in the notebook
 
     def _keep_soon(self) -> None:
@@ -223,7 +233,7 @@ class Player(FallbackWidget):
         return live_image(self.place, diagram.svg(), f"{diagram.title}. {'; '.join(self.steps)}")
 
 
-def open_failure(found: Setup, token: Token, always: Invariant | None) -> Player:
+def open_failure(found: Setup, token: Token, always: Invariant | None = None) -> Player:
     """Return a game in which the counterexample of a search is loaded, positioned at its start."""
     player = make_player(found, always, token.answers)
     player._draw(player.load(token.steps))
@@ -231,22 +241,24 @@ def open_failure(found: Setup, token: Token, always: Invariant | None) -> Player
 
 
 def make_player(
-    found: Setup, always: Invariant | None, answers: str = "any", *, timers: int = TIMERS, crashes: int = CRASHES
-) -> Player:
-    """Return the widget for a new game with the nodes, clients and check of the search configuration ``found``.
+    found: Setup, always: Invariant | None = None, answers: str = "any", *, timers: int = TIMERS,
+    crashes: int = CRASHES, not_checked: str = "",
+) -> Player:  # fmt: skip
+    """Return the widget for a new game with the nodes, clients and properties of ``found.spec``.
 
     The player may use ``timers`` timer expiries and ``crashes`` crashes, and may duplicate messages unless channels are
-    FIFO. ``always`` is the invariant, and ``answers`` selects the random numbers that the nodes draw.
+    FIFO. ``always`` replaces the invariant, and ``answers`` selects the random numbers that the nodes draw.
     """
     budget = Budget(timers, crashes, 0 if found.channels == "fifo" else DOUBLES)
-    return Player(found, budget, always, f"You are the network of {found.programs[0].name}", answers)
+    title = f"You are the network of {found.programs[0].name}"
+    return Player(found, budget, always, title, answers, not_checked=not_checked)
 
 
 def play_recording(
-    recording: Recording | RecordingReplay | str | PathLike[str], protocol: Any, check: Any, always: Invariant | None,
-    others: Mapping[str, Any] | None, step: int | None,
+    recording: Recording | RecordingReplay | str | PathLike[str], protocol: Any, check: Any = None,
+    always: Invariant | None = None, others: Mapping[str, Any] | None = None, step: int | None = None,
 ) -> Player:  # fmt: skip
-    """Return a game that replays a recorded run up to its violation.
+    """Return a game that replays a recorded run up to its violation. ``protocol`` is a class or a specification.
 
     ``step`` is the recorded step at which the game starts. By default the game starts with the nodes' first start,
     provided that all steps fit: a game has no real clocks and uses its own random numbers. Otherwise it starts
@@ -256,11 +268,13 @@ def play_recording(
     if loaded.missing:
         node, why = next(iter(loaded.missing.items()))
         raise BadRequest(f"this run can be repeated, but not played, as the inputs of {node} are missing: {why}")
-    if check is None and always is None:
-        check = infer_check([request.kind for request in loaded.asked])
-    run = recording if isinstance(recording, RecordingReplay) else replay_recording(
-        loaded, protocol, check=check, always=always, others=others
-    )  # fmt: skip
+    spec = _specification(protocol, check=check, always=always, others=others)
+    if isinstance(recording, RecordingReplay):
+        spec = _completed_by_replay(spec, recording.spec)
+    if not has_property(spec):
+        spec = spec.replace(check=infer_check([request.kind for request in loaded.asked]))
+    run = recording if isinstance(recording, RecordingReplay) else replay_recording(loaded, spec)
+    spec = spec.replace(nodes=list(loaded.nodes), channels=loaded.channels)
     end = run.broken_at or run.step
     first = {recorded.node: number for number, recorded in reversed([*enumerate(run.steps, 1)])}
     begins = [max(*first.values(), end - BEFORE)] if step is None else [step]
@@ -269,11 +283,8 @@ def play_recording(
         begins.insert(0, 0)
     for begin in begins:
         start = run.at(begin) if begin else None
-        config = setup(
-            protocol, len(loaded.nodes), ask=asks_of_recording(loaded, run.steps[begin:]), check=check, others=others,
-            channels=loaded.channels, start=None if start is None else start.cluster,
-        )  # fmt: skip
-        player = make_player(config, always)
+        asks = asks_of_recording(loaded, run.steps[begin:])
+        player = make_player(setup_for(spec.replace(ask=asks), None if start is None else start.cluster))
         try:
             take_recorded(player.game, run.steps[begin:end], loaded.asked)
             note = ""
@@ -285,66 +296,119 @@ def play_recording(
     return player
 
 
-def _first_requests(config: Setup) -> dict[str, list[Any]]:
-    """Return the first few requests of the first few clients. Violations rarely need more, and more slow the search."""
-    clients = [asks for asks in config.asks if asks][: SEARCHED if len(config.names) <= SEARCHED else SEARCHED - 1]
-    return {asks[0].client: [(ask.kind, *ask.args) for ask in asks[:SEARCHED]] for asks in clients}
+def _completed_by_replay(spec: Specification, replayed: Specification) -> Specification:
+    """Return ``spec`` with the classes and the properties of a replay, unless it has its own."""
+    if spec.protocol is None:
+        spec = spec.replace(protocol=replayed.protocol, others=replayed.others)
+    return spec if has_property(spec) else replayed.replace(protocol=spec.protocol, others=spec.others)
+
+
+def _specification(protocol: Any, **arguments: Any) -> Specification:
+    """Return the specification of a class, or a given one, with those of the ``arguments`` that are not None."""
+    spec = protocol if isinstance(protocol, Specification) else Specification(protocol)
+    return spec.replace(**{name: value for name, value in arguments.items() if value is not None})
+
+
+def _with_token(spec: Specification, token: Token) -> Specification:
+    """Return the specification of ``token``, with the code of ``spec``, and its requests if they extend the token's."""
+    stored = token.specification(spec)
+    given = parse_client_requests(spec.ask, spec.names)
+    extends = spec.names == stored.names and len(given) >= len(token.asks)
+    if extends and all(mine[: len(theirs)] == theirs for mine, theirs in zip(given, token.asks, strict=False)):
+        return stored.replace(ask=spec.ask)
+    return stored
+
+
+def _with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
+    """Complete the arguments of ``gs.play(Turn)`` with the requests that the class mentions, and a check that fits."""
+    kinds = find_request_kinds(prepare(spec.protocol).source.source)
+    if spec.ask is None and kinds:
+        spec = spec.replace(ask=dict.fromkeys(spec.names, kinds * ROUNDS))
+    return spec.replace(check=infer_check(kinds)) if infers_check and not has_property(spec) else spec
+
+
+def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
+    """Return the steps that the violation in a simulated cluster needs. Raises :class:`BadRequest`."""
+    game = Game(player.game.found, player.budget)
+    try:
+        game.load(steps_of_run(run))
+    except BadRequest as error:
+        raise BadRequest(f"only a run that depends on nothing but its messages can be played: {error}") from None
+    if game.now.wrong:
+        return game.fewest()
+    if has_property(player.spec):
+        raise BadRequest("nothing is wrong in this run, as far as this check can tell: name another check")
+    raise BadRequest("no node raised an exception in this run, and no property was checked: pass check= or always=")
 
 
 def play(
     protocol: Any,
-    nodes: Any = 3,
+    nodes: Any = None,
     *,
     ask: Mapping[str, Sequence[Any]] | None = None,
-    check: str | None = None,
+    check: Any = None,
+    initial: Any = FROM_HISTORY,
+    kinds: Mapping[str, str | None] | None = None,
     always: Callable[[Any], object] | None = None,
-    timers: int = TIMERS,
-    crashes: int = CRASHES,
+    peek: str | None = None,
+    timers: int | None = None,
+    crashes: int | None = None,
     others: Mapping[str, Any] | None = None,
-    channels: str = "lossy",
+    channels: str | None = None,
     token: str | None = None,
     run: Any = None,
     step: int | None = None,
+    not_checked: str = "",
 ) -> Player:
     """Open a game in which you are the network: deliver, drop or duplicate messages, crash nodes, go back and branch.
 
         gs.play(Turn, 3)
+        gs.play(gs.Specification(Turn, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock"))
 
-    ``ask`` gives the requests of each node's client, as for :func:`gostore.explore`; the default is the requests that
-    the class handles. ``check`` and ``always`` give the safety properties, also as there; a class that handles "enter"
-    and "leave" is checked as a lock. ``timers`` and ``crashes`` limit the number of timer expiries and power failures.
+    ``protocol`` is a class or a :class:`~gostore.check.specification.Specification`. The arguments from ``nodes`` to
+    ``channels`` are the fields of a specification, and replace those of a given one. For a class, the defaults are
+    three nodes, 50 timer expiries, 5 power failures, and the requests that the class handles; a class that handles
+    "enter" and "leave" is then checked as a lock. ``not_checked`` tells the player what the properties leave out.
 
     ``token`` loads a counterexample that :func:`gostore.explore` has found. ``run`` loads the violation of a simulated
-    cluster, reduced to the steps that it needs; the game takes its clients and its number of nodes from that run.
+    cluster, reduced to the steps that it needs. The game then takes its nodes, channels and clients from these.
 
-    ``gs.play("run.gsrec", Turn)`` opens a recording at its violation; see :func:`gostore.replay`. ``step`` is the
-    recorded step at which the game starts.
+    ``gs.play("run.gsrec", Turn)`` opens a recording at its violation, and so does ``gs.play("run.gsrec", spec)``; see
+    :func:`gostore.replay`. ``step`` is the recorded step at which the game starts.
 
     Raises :class:`ConfigError`, :class:`BadRequest` and :class:`PolicyError`.
     """
-    if isinstance(protocol, Recording | RecordingReplay | str | PathLike):
-        return play_recording(protocol, nodes, check, always, others, step)
-    for name, value in (("timers", timers), ("crashes", crashes)):
-        if type(value) is not int or value < 0:
-            raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
-    program = prepare(protocol)
-    kinds = find_request_kinds(program.source.source)
+    is_recording = isinstance(protocol, Recording | RecordingReplay | str | PathLike)
+    spec = _specification(
+        nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
+        always=always, peek=peek, others=others, channels=channels,
+    )  # fmt: skip
+    if initial is not FROM_HISTORY:
+        spec = spec.replace(initial=initial)
+    if is_recording:
+        return play_recording(protocol, spec, step=step)
+    is_given = isinstance(protocol, Specification)
+    timers = _fault_limit("timers", timers, spec.timers if is_given else TIMERS)
+    crashes = _fault_limit("crashes", crashes, spec.crashes if is_given else CRASHES)
+    parsed = None if token is None else Token.parse(token)
+    if parsed is not None:
+        needed = budget_of(parsed.steps)
+        spec, timers, crashes = _with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
     if run is not None:
-        nodes, ask, check = len(run.nodes), asks_of_run(run), check or (infer_check(kinds) if always is None else None)
-    if ask is None and type(nodes) is int:
-        ask = {f"n{number}": kinds * ROUNDS for number in range(1, nodes + 1)} if kinds else None
-        check = check or (infer_check(kinds) if always is None else None)
-    config = setup(program, nodes, ask=ask, check=check, others=others, channels=channels)
-    player = make_player(config, always, timers=timers, crashes=crashes)
+        spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))
+    if not is_given:
+        spec = _with_defaults(spec, infers_check=ask is None or run is not None)
+    config = setup_for(spec.replace(timers=min(timers, BUDGET_MAX), crashes=min(crashes, BUDGET_MAX)))
+    answers = "any" if parsed is None else parsed.answers
+    player = make_player(config, answers=answers, timers=timers, crashes=crashes, not_checked=not_checked)
     if run is not None:
-        game = Game(config, player.budget, always)
-        try:
-            game.load(steps_of_run(run))
-        except BadRequest as error:
-            raise BadRequest(f"only a run that depends on nothing but its messages can be played: {error}") from None
-        if not game.now.wrong:
-            raise BadRequest("nothing is wrong in this run, as far as this check can tell: name another check")
-        player._draw(player.load(game.fewest()))
-    if token is not None:
-        player._draw(player.load(Token.parse(token).steps))
+        player._draw(player.load(_shrunk_run(player, run)))
+    if parsed is not None:
+        player._draw(player.load(parsed.steps))
     return player
+
+
+def _fault_limit(name: str, value: Any, default: int) -> int:
+    if value is not None and (type(value) is not int or value < 0):
+        raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
+    return default if value is None else value

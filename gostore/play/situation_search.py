@@ -6,21 +6,22 @@ A player can then continue that execution in the interactive game.
 from __future__ import annotations
 
 import random
+from bisect import bisect_left
 from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, Step
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
-from gostore.play.game import Game, GameTokenStep
+from gostore.play.game import Game, GameTokenStep, Position
 from gostore.play.game_events import GameJournal
 from gostore.play.situations import UNSAVED, Facts
 
 STEPS: Final = 24
 """The maximum number of steps in a random execution."""
 
-RUNS_EACH: Final = 40
-"""The number of random executions of each length that are searched for a situation."""
+RUNS_EACH: Final = 80
+"""The number of random executions that are searched for a situation."""
 
 BUDGET: Final = Budget(timers=3, crashes=1, doubles=2)
 
@@ -30,17 +31,27 @@ LOSS: Final = 0.1
 
 def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: int, length: int = STEPS) -> Game:
     """Play up to ``length`` random steps, determined by ``seed``, and return the game."""
-    game, rng = Game(found, budget, always), random.Random(seed)
-    while len(game.positions) <= length and (steps := game.possible()):
+    game = Game(found, budget, always)
+    _play_randomly(game, seed, length)
+    return game
+
+
+def _play_randomly(game: Game, seed: int, length: int) -> list[Position]:
+    """Play up to ``length`` random steps from the start of ``game``, and return the positions after them."""
+    game.go(0)
+    rng = random.Random(seed)
+    for _ in range(length):
+        if not (steps := game.possible()):
+            break
         kinds: dict[str, list[Step]] = {}
         for step in steps:
             kinds.setdefault("cut" if step.cut else step.kind, []).append(step)
         # Choose the kind of step first. Otherwise the many messages would crowd out the few crashes.
         step = rng.choice(kinds[rng.choice(sorted(kinds))])
-        if step.kind == "message" and not step.cut and found.channels != "fifo" and rng.random() < LOSS:
+        if step.kind == "message" and not step.cut and game.found.channels != "fifo" and rng.random() < LOSS:
             step = step._replace(kind="lose")
         game.act(step)
-    return game
+    return game.path()[1:]
 
 
 def count_situations(game: Game) -> Facts:
@@ -52,14 +63,22 @@ def count_situations(game: Game) -> Facts:
     return facts
 
 
-def find_situation_steps(found: Setup, situation: str, always: Invariant | None) -> list[GameTokenStep]:
+def find_situation_steps(found: Setup, situation: str, always: Invariant | None = None) -> list[GameTokenStep]:
     """Return the steps of a short random execution that contains ``situation``, such as "a message was lost".
 
-    Lengths are tried in increasing order. Raises :class:`BadRequest` if no such execution is found.
+    Raises :class:`BadRequest` if no such execution is found.
     """
-    for length in range(1, STEPS + 1):
-        for seed in range(RUNS_EACH):
-            game = random_game(found, BUDGET, always, seed, length)
-            if count_situations(game).found[situation]:
-                return [position.told for position in game.path() if position.told is not None]
-    raise BadRequest(f"in {RUNS_EACH * STEPS} random runs it did not happen that {situation}")
+    game = Game(found, BUDGET, always)  # one game for all executions, which so share the results of callbacks
+
+    def contains_it(position: Position) -> bool:
+        game.go(position.number)
+        return bool(count_situations(game).found[situation])
+
+    shortest: list[Position] = []
+    for seed in range(RUNS_EACH):
+        path = _play_randomly(game, seed, len(shortest) - 1 if shortest else STEPS)
+        if path and contains_it(path[-1]):
+            shortest = path[: bisect_left(path, True, key=contains_it) + 1]
+    if not shortest:
+        raise BadRequest(f"in {RUNS_EACH} random runs of up to {STEPS} steps it did not happen that {situation}")
+    return [position.told for position in shortest if position.told is not None]

@@ -7,19 +7,20 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from html import escape
 from pathlib import Path
 from typing import Any, Final
 
 import traitlets
 
-from gostore.check.specification import normalize_checks
+from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search.subsumption_search import Invariant
-from gostore.explore.search_config import Setup, setup
+from gostore.explore.search_config import Setup, setup_for
 from gostore.play.from_run import asks_of_run
+from gostore.play.game import with_invariant
 from gostore.play.player import Player, make_player
 from gostore.play.situation_search import count_situations, find_situation_steps, random_game
 from gostore.play.situations import SITUATIONS, UNSAVED, Facts
@@ -46,7 +47,8 @@ class Situations:
     counts: Mapping[str, int]
     runs: int
     _config: Setup | None = None
-    _always: Invariant | None = None
+    _refusal: str = "only the class of a simulated cluster can be led into a situation"
+    """The reason why no game can be opened, if ``_config`` is None."""
 
     @property
     def never(self) -> tuple[str, ...]:
@@ -72,9 +74,9 @@ class Situations:
         if situation not in names:
             raise BadRequest(f"make({situation!r}): name a situation, or its number from 1 to {len(names)}")
         if self._config is None:
-            raise BadRequest("only the class of a simulated cluster can be led into a situation")
-        steps = find_situation_steps(self._config, str(situation), self._always)
-        player = make_player(self._config, self._always)
+            raise BadRequest(self._refusal)
+        steps = find_situation_steps(self._config, str(situation))
+        player = make_player(self._config)
         player.begin(steps, f"Now {situation}. Is your class still correct? Go on from here.")
         return player
 
@@ -133,8 +135,8 @@ class SituationTable(FallbackWidget):
 def situations_of(clusters: Any, check: Any = None) -> Situations:
     """Return a coverage report: how often each situation, such as a lost message, occurred in runs of a protocol.
 
-    ``clusters`` is one cluster or several. ``check`` is the property to check in the games that the report can open, as
-    for :func:`gostore.check`.
+    ``clusters`` is one cluster or several. ``check`` gives the properties of the games that the report can open: a
+    :class:`~gostore.check.specification.Specification`, or a model or invariant as for :func:`gostore.check`.
     """
     runs = list(clusters) if isinstance(clusters, Iterable) else [clusters]
     counts: Counter[str] = Counter()
@@ -144,43 +146,49 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
         facts.found[UNSAVED] += getattr(run, "unsaved", 0)
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(run.channels))
-    config, always = _setup_of(runs[0], check)
-    return Situations(
-        {situation: counts[situation] for situation in SITUATIONS if situation in possible}, len(runs), config, always
+    report = Situations({situation: counts[situation] for situation in SITUATIONS if situation in possible}, len(runs))
+    if not hasattr(runs[0], "programs"):  # its nodes ran as real processes
+        return report
+    try:
+        spec = check if isinstance(check, Specification) else Specification(check=check)
+        return replace(report, _config=setup_for(_scenario_of(runs[0], spec)))
+    except GoStoreError as error:  # too many nodes for a game, or a class whose state cannot be copied
+        return replace(report, _refusal=f"this run cannot be opened as a game: {error.message}")
+
+
+def _scenario_of(run: Any, spec: Specification) -> Specification:
+    """Return ``spec`` with the nodes, classes, channels and first requests of a simulated run.
+
+    Most situations need clients at two nodes. If the run had them at one only, another node gets the same requests.
+    """
+    programs = run.programs()
+    names = list(programs)
+    clients = [(client, requests) for client, requests in asks_of_run(run).items() if _node_of(client) in names]
+    asks = {client: requests[:ASKED] for client, requests in clients[:CLIENTS]}
+    if len(asked := {_node_of(client) for client in asks}) == 1:
+        other = next((name for name in names if name not in asked), f"{names[0]}/2")
+        asks.setdefault(other, next(iter(asks.values())))
+    return spec.replace(
+        protocol=programs[names[0]], nodes=names, others=dict(programs), channels=run.channels, ask=asks or spec.ask
     )
 
 
-def _setup_of(run: Any, check: Any) -> tuple[Setup | None, Invariant | None]:
-    """Return the search configuration and the invariant with which a run's protocol can be played as a game.
-
-    Return ``(None, None)`` if it cannot be played, for example because its nodes ran as real processes.
-    """
-    if not hasattr(run, "programs"):
-        return None, None
-    judge, always = normalize_checks(check, None)
-    programs = run.programs()
-    asks = {client: requests[:ASKED] for client, requests in list(asks_of_run(run).items())[:CLIENTS]}
-    try:
-        config = setup(
-            next(iter(programs.values())), len(programs), ask=asks, check=judge, others=dict(programs),
-            channels=run.channels,
-        )  # fmt: skip
-    except GoStoreError:  # too many nodes for a game, or a class whose state cannot be copied
-        return None, None
-    return config, always
+def _node_of(client: str) -> str:
+    return client.partition("/")[0]
 
 
 def situations_of_search(found: Setup, always: Invariant | None, budget: Budget) -> Situations:
     """Return a coverage report for a search: how often each situation, such as a lost message, occurs.
 
-    The counts come from a random sample of the executions that the search covers.
+    The counts come from a random sample of the executions that the search covers. ``always`` replaces the invariant.
     """
+    found = with_invariant(found, always)
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
     for seed in range(ORDERS):
-        facts = count_situations(random_game(found, budget, always, seed))
+        facts = count_situations(random_game(found, budget, None, seed))
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(found.channels))
     return Situations(
-        {situation: counts[situation] for situation in SITUATIONS if situation in possible}, ORDERS, found, always
+        {situation: counts[situation] for situation in SITUATIONS if situation in possible}, ORDERS, found
     )

@@ -1,7 +1,7 @@
 """Open a student's class, or the failure of a check, as a game in which the student acts as the network.
 
-The game shows whether the property holds that the lab model-checks (``cls.explore(...)`` in ``checks.py``). A failure
-opens in one of three ways. A counterexample from model checking opens with its steps. A run that depends only on its
+The game has the nodes, requests, fault budget and property of the lab's ``SPECIFICATION``. A failure opens in one of
+three ways. A counterexample from model checking opens with its steps. A run that depends only on its
 messages opens with the few messages that suffice. Any other run opens as a step-by-step recording, at the first of the
 conflicting facts.
 """
@@ -9,24 +9,26 @@ conflicting facts.
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from dataclasses import fields
+from typing import TYPE_CHECKING, Any, Final
 
-from gostore.check.specification import normalize_checks
-from gostore.core.errors import BadRequest, PolicyError
-from gostore.explore.counterexample_token import Token
-from gostore.explore.search_config import Setup, setup
+from gostore.check.specification import Specification
+from gostore.core.errors import BadRequest, ConfigError, PolicyError
 from gostore.lab.checks import Draws, Wrong
 from gostore.lab.labs import Lab
 from gostore.play import play
-from gostore.play.player import make_player, open_failure
+from gostore.play.player import CRASHES, TIMERS
 from gostore.viz.spacetime.step_player import Steps
 from gostore.viz.spacetime.violation import events_of
 
 if TYPE_CHECKING:
     from gostore.core.policy_slots import PolicySource
 
-Search = tuple[int, dict[str, Any]]
-"""The arguments of a model-checking run: the number of nodes, and the options."""
+Search = tuple[int | Specification, dict[str, Any]]
+"""The arguments of a model-checking run: the number of nodes or a specification, and the options."""
+
+UNDECLARED: Final = "what this lab requires, because its checks.py declares no SPECIFICATION"
+BEYOND_PROPERTY: Final = "what the lab's graded checks require beyond that"
 
 
 class _SearchCaptured(Exception):
@@ -36,7 +38,7 @@ class _SearchCaptured(Exception):
 class _SearchRecorder:
     """A stub for the student's class that captures the arguments with which a check calls ``explore``."""
 
-    def explore(self, nodes: int, **options: Any) -> None:
+    def explore(self, nodes: int | Specification = 3, **options: Any) -> None:
         raise _SearchCaptured(nodes, options)
 
 
@@ -54,39 +56,52 @@ def find_search_arguments(lab: Lab) -> Search | None:
 
 
 def begin(lab: Lab, source: PolicySource) -> Any:
-    """Start a new game with the student's class, using the lab's property if it has one."""
+    """Start a new game with the student's class and the lab's specification.
+
+    A lab that declares none gets the scenario and property of its first search, or else a game that says so.
+    """
+    if lab.specification is not None:
+        return play(lab.specification.replace(protocol=source), not_checked=_not_checked(lab))
     search = find_search_arguments(lab)
     if search is None:
-        return play(source)
-    search_setup, always = _setup(source, search)
-    return make_player(search_setup, always)
+        return play(source, not_checked=UNDECLARED)
+    spec = _specification_of(search).replace(protocol=source)
+    return play(spec, timers=TIMERS, crashes=CRASHES, not_checked=BEYOND_PROPERTY)
 
 
 def open_run(
-    lab: Lab, source: PolicySource, wrong: Wrong | None, cluster: Any, found: tuple[Search, str] | None
+    lab: Lab, source: PolicySource, wrong: Wrong | None, cluster: Any, found: tuple[Specification | Search, str] | None
 ) -> Any:
     """Open a check's failure as an interactive game in which the student acts as the network, or as a recording.
 
-    If the check passed (``wrong`` is None), a new game starts. ``found`` holds the model checker's arguments and the
+    If the check passed (``wrong`` is None), a new game starts. ``found`` holds the specification of the search and the
     counterexample's replay token, if model checking found the failure.
     """
     if wrong is None:
         return begin(lab, source)
+    declared = lab.specification
+    timers, crashes = (TIMERS, CRASHES) if declared is None else (declared.timers, declared.crashes)
     with suppress(PolicyError):  # the class cannot be copied, which model checking requires
         if found is not None:
-            search, token = found
-            setting, always = _setup(source, search)
-            return open_failure(setting, Token.parse(token), always)
-    with suppress(BadRequest, PolicyError):  # the run depends on more than its messages
-        return play(source, run=cluster)
+            spec = _specification_of(found[0]).replace(protocol=source)
+            return play(spec, token=found[1], timers=timers, crashes=crashes, not_checked=_not_checked(lab))
+    with suppress(BadRequest, ConfigError, PolicyError):  # the run depends on more than its messages, or is too large
+        # A lab's own model or invariant may rely on the declared nodes and requests, which this run does not have.
+        builtin: dict[str, Any] = {}
+        if declared is not None and isinstance(declared.check, str):
+            builtin = {"check": declared.check, "initial": declared.initial, "kinds": declared.kinds}
+        return play(source, run=cluster, timers=timers, crashes=crashes, not_checked=BEYOND_PROPERTY, **builtin)
     return Steps(cluster.events, title=wrong.text, about=events_of(cluster, wrong.about))
 
 
-def _setup(source: PolicySource, search: Search) -> tuple[Setup, Any]:
-    nodes, options = search
-    check, always = normalize_checks(options.get("check"), options.get("always"))
-    search_setup = setup(
-        source, nodes, ask=options.get("ask"), check=check, others=options.get("others"),
-        channels=options.get("channels", "lossy"), peek=options.get("peek"),
-    )  # fmt: skip
-    return search_setup, always
+def _not_checked(lab: Lab) -> str:
+    return lab.not_specified or BEYOND_PROPERTY
+
+
+def _specification_of(search: Specification | Search) -> Specification:
+    """Convert the arguments of a call of ``cls.explore`` to a specification."""
+    if isinstance(search, Specification):
+        return search
+    given, options = search
+    spec = given if isinstance(given, Specification) else Specification(nodes=given)
+    return spec.replace(**{item.name: options[item.name] for item in fields(spec) if item.name in options})

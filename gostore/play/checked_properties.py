@@ -1,0 +1,84 @@
+"""Says which properties a game checks, and which of them the steps so far have put to the test."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from gostore.check.custom_model import CustomModel
+from gostore.check.deliveries import CHECKS, Delivered
+from gostore.check.history import Outcome
+from gostore.check.specification import Specification
+from gostore.play.game import Game
+from gostore.play.game_events import GameJournal
+
+NO_EXCEPTION: Final = "no exception"
+NO_PROPERTY: Final = "No property is checked: the game notices only an exception in the class."
+
+_DELIVERY_CHECKS: Final = {
+    "order": "No two nodes deliver two values in opposite orders.",
+    "agreement": "The nodes that deliver anything deliver the same values.",
+    "once": "No node delivers a value twice.",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Light:
+    """The status of one property at a position. ``evaluated`` is false until something could have violated it."""
+
+    name: str
+    violated: bool
+    evaluated: bool = True
+
+
+def lights_of(game: Game, journal: GameJournal) -> list[Light]:
+    """Return the status of each property at the game's current position. ``journal`` is that of this position."""
+    spec, kind = game.found.spec, game.now.kind
+    lights = []
+    if spec.check is not None:
+        violated = kind in ("check", "waits")
+        lights.append(Light(_readable(spec.check_name), violated, violated or _has_judged(spec, journal)))
+    if spec.always is not None:
+        answered = spec.peek is None or any(answer is not None for answer in game.invariant_argument().values())
+        lights.append(Light(_readable(spec.invariant_name), kind == "always", kind == "always" or answered))
+    return [*lights, Light(NO_EXCEPTION, kind == "failed")]
+
+
+def _has_judged(spec: Specification, journal: GameJournal) -> bool:
+    """Return whether the execution has a delivery or a completed request to which ``spec.check`` applies."""
+    if isinstance(spec.check, Delivered) or spec.check in CHECKS:
+        return any(event.kind == "deliver" for event in journal.events)
+    ignored = {kind for kind, meaning in (spec.kinds or {}).items() if meaning is None}
+    return any(operation.outcome is Outcome.OK and operation.kind not in ignored for operation in journal.history)
+
+
+def has_property(spec: Specification) -> bool:
+    """Return whether ``spec`` has a check or an invariant."""
+    return spec.check is not None or spec.always is not None
+
+
+def describe_checked(spec: Specification) -> str:
+    """Return the sentences that tell a player what the game checks. A user's property is described by its docstring."""
+    if not has_property(spec):
+        return NO_PROPERTY
+    sentences = [] if spec.check is None else [_describe_check(spec)]
+    if spec.always is not None:
+        sentences.append(_summary(spec.always) or f"The invariant {spec.invariant_name} holds.")
+    return f"Checked: {' '.join(sentences)}"
+
+
+def _describe_check(spec: Specification) -> str:
+    name = spec.check_name
+    if isinstance(spec.check, Delivered):
+        return _summary(spec.check.function) or f"The deliveries pass the check {name}."
+    own = spec.check.description if isinstance(spec.check, CustomModel) else _DELIVERY_CHECKS.get(name)
+    return own or f"The replies are linearizable: they fit one {_readable(name)} that takes one request at a time."
+
+
+def _summary(function: object) -> str:
+    """Return the first line of a function's docstring, or "" if it has none or is another kind of callable."""
+    return (function.__doc__ or "").strip().partition("\n")[0] if hasattr(function, "__name__") else ""
+
+
+def _readable(name: str) -> str:
+    return "invariant" if name == "<lambda>" else name.replace("_", " ")

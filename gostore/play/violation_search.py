@@ -1,0 +1,142 @@
+"""The search behind the button "Show me how it breaks", which must answer within seconds.
+
+A game usually allows more requests and faults than model checking can cover in that time. The search therefore has three
+stages: it model-checks a small part of the game, then the whole game, and then plays random executions, which reach
+violations that are too deep for the first two.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Final
+
+from gostore.check.specification import BUDGET_MAX, Specification
+from gostore.explore.counterexample_token import Token, shrink_counterexample
+from gostore.explore.model.global_state import Budget, Rules, Step, ViolationFound
+from gostore.explore.result import Exploration
+from gostore.explore.run import search
+from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.search_config import Setup
+from gostore.play.checked_properties import has_property
+from gostore.play.game import NETWORKS
+from gostore.viz.cluster.view_model import plural
+
+SEARCHED: Final = 3
+"""The maximum number of clients, of requests per client, and of timer expiries in the first stage."""
+
+PART_WORLDS: Final = 1_000_000
+WHOLE_WORLDS: Final = 30_000
+"""The number of states that the second stage may visit. The first stage may visit ``PART_WORLDS``."""
+
+RANDOM_SHARE: Final = 0.3
+"""The share of the time limit that is reserved for random executions."""
+
+RUNS: Final = 300
+RUN_STEPS: Final = 80
+"""The maximum number of steps in each of the ``RUNS`` random executions."""
+
+_WEIGHTS: Final = {"message": (4, 16), "request": (1, 4), "timer": (0.5, 2), "double": (0, 1), "fault": (0.05, 0.5)}
+"""The relative frequencies of the kinds of step. Each execution draws one of the two values for each kind."""
+
+
+@dataclass(frozen=True, slots=True)
+class SearchAnswer:
+    """The answer to a player: a counterexample, or else a ``sentence`` that says what was searched in vain."""
+
+    token: Token | None
+    sentence: str = ""
+
+
+def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: bool = False) -> SearchAnswer:
+    """Search the game of ``found`` and ``budget`` for a violation, for about ``limit_s`` seconds at most.
+
+    ``is_partial`` says that the class has requirements beyond the game's properties. The answer then never says that
+    nothing breaks the class.
+    """
+    end_s = time.monotonic() + limit_s
+    exhaustive_end_s = end_s - RANDOM_SHARE * limit_s
+    whole = found.spec.replace(timers=min(budget.timers, BUDGET_MAX), crashes=min(budget.crashes, BUDGET_MAX))
+    part = _small_part(whole)
+    result = search(part, start=found.start, limit_s=(1 - RANDOM_SHARE) * limit_s, worlds_max=PART_WORLDS)
+    covers_game = result.complete and part is whole
+    if result.complete and not covers_game and (left_s := exhaustive_end_s - time.monotonic()) > 0:
+        wider = search(whole, start=found.start, limit_s=left_s, worlds_max=WHOLE_WORLDS)
+        if wider.complete or wider.found is not None:
+            result, covers_game = wider, wider.complete
+    if result.found is not None:
+        return SearchAnswer(result.counterexample)
+    sentence = _describe(result, whole, is_partial)
+    if covers_game:
+        return SearchAnswer(None, sentence)
+    seeds = iter(range(RUNS))
+    token = random_counterexample(found, budget, takewhile(lambda _: time.monotonic() < end_s, seeds))
+    runs = plural(next(seeds, RUNS + 1) - 1, "random execution")
+    return SearchAnswer(token, f"{sentence} This is only a part of the game; {runs} of all of it found nothing either.")
+
+
+def _small_part(spec: Specification) -> Specification:
+    """Return ``spec`` with its first few requests and faults only, or ``spec`` itself if it has no more."""
+    clients = list((spec.ask or {}).items())
+    kept = clients[: SEARCHED if len(spec.names) <= SEARCHED else SEARCHED - 1]
+    ask = {client: requests[:SEARCHED] for client, requests in kept}
+    timers, crashes = min(spec.timers, SEARCHED), min(spec.crashes, 1)
+    if (ask, timers, crashes) == (dict(clients), spec.timers, spec.crashes):
+        return spec
+    return spec.replace(ask=ask, timers=timers, crashes=crashes)
+
+
+def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str:
+    """Describe a search without a violation. Only a complete specification lets it say that nothing breaks a class."""
+    states = plural(result.worlds, "state")
+    if not has_property(spec):
+        return f"The class raised no exception in {states}. No property was checked, so it may still be wrong."
+    if is_partial and result:
+        return f"What the game checks holds in {states}. The class may still be wrong in what it does not check."
+    return result.sentence
+
+
+def random_counterexample(found: Setup, budget: Budget, seeds: Iterable[int]) -> Token | None:
+    """Play one random execution for each seed, and return the first violation, shrunk; or None if there is none."""
+    remaining = iter(seeds)
+    current: list[int] = []
+
+    def attempts() -> Iterator[int]:
+        yield from list(current)  # the execution that revealed untracked state, and was restarted for that
+        for seed in remaining:
+            current[:] = [seed]
+            yield seed
+
+    def play_all() -> Token | None:
+        rules, always = found.rules(NETWORKS[found.channels], budget), found.spec.always
+        for seed in attempts():
+            if (failure := _random_failure(rules, always, random.Random(seed))) is not None:
+                failure = shrink_counterexample(rules, failure, always)
+                return Token.of(found, rules, failure.steps, failure.what, failure.kind)
+        return None
+
+    return found.settled(play_all)
+
+
+def _random_failure(rules: Rules, always: Invariant | None, rng: random.Random) -> Failure | None:
+    # Swarm testing (Groce et al., 2012): different bugs need different mixtures of messages, timers and faults.
+    weights = {kind: rng.choice(choices) for kind, choices in _WEIGHTS.items()}
+    world, steps = rules.first(), []
+    for _ in range(RUN_STEPS):
+        enabled: dict[str, list[Step]] = {}
+        for step in rules.steps(world):
+            enabled.setdefault("fault" if step.cut or step.kind not in weights else step.kind, []).append(step)
+        kinds = [kind for kind in enabled if weights[kind]]
+        if not kinds:
+            break
+        steps.append(rng.choice(enabled[rng.choices(kinds, [weights[kind] for kind in kinds])[0]]))
+        try:
+            world = rules.after(world, steps[-1])
+        except ViolationFound as error:
+            return Failure(str(error), error.kind, steps)
+        if always is not None and (violation := evaluate_invariant(always, rules.apps(world.nodes))):
+            return Failure(violation, "always", steps)
+    return None
