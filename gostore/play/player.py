@@ -21,6 +21,7 @@ from gostore.explore.replay.recording_replay import RecordingReplay, replay_reco
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, parse_client_requests, setup_for
+from gostore.explore.token_properties import describe_missing
 from gostore.play.checked_properties import describe_checked, has_property, lights_of
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
@@ -394,6 +395,8 @@ def play(
     if parsed is not None:
         needed = budget_of(parsed.steps)
         spec, timers, crashes = _with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
+        if missing := parsed.properties.missing(spec):
+            not_checked = "; ".join(filter(None, (not_checked, describe_missing(missing))))
     if run is not None:
         spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))
     if not is_given:

@@ -1,8 +1,8 @@
 """The search behind the button "Show me how it breaks", which must answer within seconds.
 
-A game usually allows more requests and faults than model checking can cover in that time. The search therefore has three
-stages: it model-checks a small part of the game, then the whole game, and then plays random executions, which reach
-violations that are too deep for the first two.
+A game usually allows more requests and faults than model checking can cover in that time. The search therefore has
+three stages: it model-checks a small part of the game, then the whole game, and then plays random executions, which
+reach violations that are too deep for the first two.
 """
 
 from __future__ import annotations
