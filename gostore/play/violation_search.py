@@ -9,14 +9,15 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import takewhile
 from typing import Final
 
 from gostore.check.specification import BUDGET_MAX, Specification
 from gostore.explore.counterexample_token import Token, shrink_counterexample
-from gostore.explore.model.global_state import Budget, Rules, Step, ViolationFound
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
@@ -36,8 +37,11 @@ RANDOM_SHARE: Final = 0.3
 """The share of the time limit that is reserved for random executions."""
 
 RUNS: Final = 300
-RUN_STEPS: Final = 80
-"""The maximum number of steps in each of the ``RUNS`` random executions."""
+STEPS_PER_NODE: Final = 30
+"""The maximum number of steps per node in each of the ``RUNS`` random executions."""
+
+AVOIDING_SHARE: Final = 0.75
+"""The share of executions in which clients wait until their node would take a request, for example as the leader."""
 
 _WEIGHTS: Final = {"message": (4, 16), "request": (1, 4), "timer": (0.5, 2), "double": (0, 1), "fault": (0.05, 0.5)}
 """The relative frequencies of the kinds of step. Each execution draws one of the two values for each kind."""
@@ -114,7 +118,7 @@ def random_counterexample(found: Setup, budget: Budget, seeds: Iterable[int]) ->
         rules, always = found.rules(NETWORKS[found.channels], budget), found.spec.always
         for seed in attempts():
             if (failure := _random_failure(rules, always, random.Random(seed))) is not None:
-                failure = shrink_counterexample(rules, failure, always)
+                failure = shrink_counterexample(rules, _thinned(rules, always, failure), always)
                 return Token.of(found, rules, failure.steps, failure.what, failure.kind)
         return None
 
@@ -122,19 +126,54 @@ def random_counterexample(found: Setup, budget: Budget, seeds: Iterable[int]) ->
 
 
 def _random_failure(rules: Rules, always: Invariant | None, rng: random.Random) -> Failure | None:
-    # Swarm testing (Groce et al., 2012): different bugs need different mixtures of messages, timers and faults.
+    # Swarm testing: different bugs need different mixtures of messages, timers and faults.
     weights = {kind: rng.choice(choices) for kind, choices in _WEIGHTS.items()}
-    world, steps = rules.first(), []
-    for _ in range(RUN_STEPS):
+    avoids_refusals = rng.random() < AVOIDING_SHARE
+
+    def choose(world: GlobalState) -> Step | None:
         enabled: dict[str, list[Step]] = {}
         for step in rules.steps(world):
-            enabled.setdefault("fault" if step.cut or step.kind not in weights else step.kind, []).append(step)
-        kinds = [kind for kind in enabled if weights[kind]]
-        if not kinds:
-            break
-        steps.append(rng.choice(enabled[rng.choices(kinds, [weights[kind] for kind in kinds])[0]]))
+            if not (avoids_refusals and _is_refused(rules, world, step)):
+                enabled.setdefault("fault" if step.cut or step.kind not in weights else step.kind, []).append(step)
+        if kinds := [kind for kind in enabled if weights[kind]]:
+            return rng.choice(enabled[rng.choices(kinds, [weights[kind] for kind in kinds])[0]])
+        return None
+
+    return _first_failure(rules, always, choose, STEPS_PER_NODE * rules.count)
+
+
+def _is_refused(rules: Rules, world: GlobalState, step: Step) -> bool:
+    """Return whether ``step`` is a request that its node refuses at once."""
+    return step.kind == "request" and any(not ok for _, ok, _ in rules.outcome(world, step).told.replies)
+
+
+def _thinned(rules: Rules, always: Invariant | None, failure: Failure) -> Failure:
+    """Remove each step that ``failure`` does not need, from the last to the first, with the steps that depend on it.
+
+    This shortens a long execution much faster than :func:`shrink_counterexample`, which removes single steps only.
+    """
+    for index in reversed(range(len(failure.steps) - 1)):
+        steps = [*failure.steps[:index], *failure.steps[index + 1 :]]
+        shorter = _first_failure(rules, always, partial(_next_enabled, rules, iter(steps)), len(steps))
+        if shorter is not None and shorter.kind == failure.kind:
+            failure = shorter
+    return failure
+
+
+def _next_enabled(rules: Rules, steps: Iterator[Step], world: GlobalState) -> Step | None:
+    enabled = set(rules.steps(world))
+    return next((step for step in steps if step in enabled), None)
+
+
+def _first_failure(
+    rules: Rules, always: Invariant | None, choose: Callable[[GlobalState], Step | None], length: int
+) -> Failure | None:
+    """Take up to ``length`` steps that ``choose`` selects, and return the first violation or None."""
+    world, steps = rules.first(), list[Step]()
+    while len(steps) < length and (step := choose(world)) is not None:
+        steps.append(step)
         try:
-            world = rules.after(world, steps[-1])
+            world = rules.after(world, step)
         except ViolationFound as error:
             return Failure(str(error), error.kind, steps)
         if always is not None and (violation := evaluate_invariant(always, rules.apps(world.nodes))):
