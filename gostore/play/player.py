@@ -13,22 +13,28 @@ import traitlets
 
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.specification import BUDGET_MAX, Specification
-from gostore.core.errors import BadRequest, ConfigError, GoStoreError
+from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.recording_replay import RecordingReplay, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.subsumption_search import Invariant
-from gostore.explore.search_config import Setup, parse_client_requests, setup_for
+from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.token_properties import describe_missing
 from gostore.play.checked_properties import describe_checked, has_property, lights_of
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
 from gostore.play.game_events import GameJournal
-from gostore.play.request_discovery import ROUNDS, find_request_kinds, infer_check
+from gostore.play.game_specification import (
+    completed_by_replay,
+    fault_limit,
+    specification_of,
+    with_defaults,
+    with_token,
+)
+from gostore.play.request_discovery import infer_check
 from gostore.play.violation_search import find_violation
-from gostore.protocol import prepare
 from gostore.recordings.recorder import BEGUN
 from gostore.recordings.recording import Recording, as_recording
 from gostore.viz.assets import HOME, build_widget_module
@@ -269,9 +275,9 @@ def play_recording(
     if loaded.missing:
         node, why = next(iter(loaded.missing.items()))
         raise BadRequest(f"this run can be repeated, but not played, as the inputs of {node} are missing: {why}")
-    spec = _specification(protocol, check=check, always=always, others=others)
+    spec = specification_of(protocol, check=check, always=always, others=others)
     if isinstance(recording, RecordingReplay):
-        spec = _completed_by_replay(spec, recording.spec)
+        spec = completed_by_replay(spec, recording.spec)
     if not has_property(spec):
         spec = spec.replace(check=infer_check([request.kind for request in loaded.asked]))
     run = recording if isinstance(recording, RecordingReplay) else replay_recording(loaded, spec)
@@ -295,37 +301,6 @@ def play_recording(
             break
     player._draw(note)
     return player
-
-
-def _completed_by_replay(spec: Specification, replayed: Specification) -> Specification:
-    """Return ``spec`` with the classes and the properties of a replay, unless it has its own."""
-    if spec.protocol is None:
-        spec = spec.replace(protocol=replayed.protocol, others=replayed.others)
-    return spec if has_property(spec) else replayed.replace(protocol=spec.protocol, others=spec.others)
-
-
-def _specification(protocol: Any, **arguments: Any) -> Specification:
-    """Return the specification of a class, or a given one, with those of the ``arguments`` that are not None."""
-    spec = protocol if isinstance(protocol, Specification) else Specification(protocol)
-    return spec.replace(**{name: value for name, value in arguments.items() if value is not None})
-
-
-def _with_token(spec: Specification, token: Token) -> Specification:
-    """Return the specification of ``token``, with the code of ``spec``, and its requests if they extend the token's."""
-    stored = token.specification(spec)
-    given = parse_client_requests(spec.ask, spec.names)
-    extends = spec.names == stored.names and len(given) >= len(token.asks)
-    if extends and all(mine[: len(theirs)] == theirs for mine, theirs in zip(given, token.asks, strict=False)):
-        return stored.replace(ask=spec.ask)
-    return stored
-
-
-def _with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
-    """Complete the arguments of ``gs.play(Turn)`` with the requests that the class mentions, and a check that fits."""
-    kinds = find_request_kinds(prepare(spec.protocol).source.source)
-    if spec.ask is None and kinds:
-        spec = spec.replace(ask=dict.fromkeys(spec.names, kinds * ROUNDS))
-    return spec.replace(check=infer_check(kinds)) if infers_check and not has_property(spec) else spec
 
 
 def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
@@ -380,7 +355,7 @@ def play(
     Raises :class:`ConfigError`, :class:`BadRequest` and :class:`PolicyError`.
     """
     is_recording = isinstance(protocol, Recording | RecordingReplay | str | PathLike)
-    spec = _specification(
+    spec = specification_of(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
         always=always, peek=peek, others=others, channels=channels,
     )  # fmt: skip
@@ -389,18 +364,18 @@ def play(
     if is_recording:
         return play_recording(protocol, spec, step=step)
     is_given = isinstance(protocol, Specification)
-    timers = _fault_limit("timers", timers, spec.timers if is_given else TIMERS)
-    crashes = _fault_limit("crashes", crashes, spec.crashes if is_given else CRASHES)
+    timers = fault_limit("timers", timers, spec.timers if is_given else TIMERS)
+    crashes = fault_limit("crashes", crashes, spec.crashes if is_given else CRASHES)
     parsed = None if token is None else Token.parse(token)
     if parsed is not None:
         needed = budget_of(parsed.steps)
-        spec, timers, crashes = _with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
+        spec, timers, crashes = with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
         if missing := parsed.properties.missing(spec):
             not_checked = "; ".join(filter(None, (not_checked, describe_missing(missing))))
     if run is not None:
         spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))
     if not is_given:
-        spec = _with_defaults(spec, infers_check=ask is None or run is not None)
+        spec = with_defaults(spec, infers_check=ask is None or run is not None)
     config = setup_for(spec.replace(timers=min(timers, BUDGET_MAX), crashes=min(crashes, BUDGET_MAX)))
     answers = "any" if parsed is None else parsed.answers
     player = make_player(config, answers=answers, timers=timers, crashes=crashes, not_checked=not_checked)
@@ -409,9 +384,3 @@ def play(
     if parsed is not None:
         player._draw(player.load(parsed.steps))
     return player
-
-
-def _fault_limit(name: str, value: Any, default: int) -> int:
-    if value is not None and (type(value) is not int or value < 0):
-        raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
-    return default if value is None else value

@@ -87,6 +87,8 @@ def _small_part(spec: Specification) -> Specification:
     clients = list((spec.ask or {}).items())
     kept = clients[: SEARCHED if len(spec.names) <= SEARCHED else SEARCHED - 1]
     ask = {client: requests[:SEARCHED] for client, requests in kept}
+    if spec.check is None:  # the invariant already sees the reply to ``peek`` in every state
+        ask |= {client: [] for client, requests in kept if all(request == spec.peek for request in requests)}
     timers, crashes = min(spec.timers, SEARCHED), min(spec.crashes, 1)
     if (ask, timers, crashes) == (dict(clients), spec.timers, spec.crashes):
         return spec

@@ -428,7 +428,7 @@ def no_order_breaks_it(leader, rng):
     """Every order of messages among three nodes, with two time-outs and a power cut: the shortest failure."""
 
     with hinted():
-        leader.explore(SPECIFICATION, timers=2, crashes=1, worlds_max=40_000)
+        leader.explore(SPECIFICATION, ask=None, timers=2, crashes=1, worlds_max=40_000)
 
 
 @contextmanager
@@ -457,13 +457,20 @@ def one_name(answers):
     return None
 
 
-SPECIFICATION = gs.Specification(nodes=3, timers=50, crashes=5, always=one_name, peek="leader")
+SPECIFICATION = gs.Specification(
+    nodes=3,
+    ask={node: ["leader"] * 3 for node in ("n1", "n2", "n3")},
+    timers=50,
+    crashes=5,
+    always=one_name,
+    peek="leader",
+)
 NOT_SPECIFIED = "whether a leader is elected in time, and stays while all is well"
 
 
 def any_order_of_a_later_election(leader, rng):
     """Every order of messages from a moment on at which a leader was elected and then falls silent."""
-    later = SPECIFICATION.replace(channels="fifo", crashes=0)
+    later = SPECIFICATION.replace(ask=None, channels="fifo", crashes=0)
 
     async def silent(cluster, nodes, last_s):
         """What the leader has sent is under way; the others begin to miss it."""

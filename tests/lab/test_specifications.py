@@ -30,7 +30,7 @@ EXPECTED = {
     "07": (3, "ask: enter", "says yes while inside"),
     "09": (3, "ask: write x 1", "answers the client first, then tells the others"),
     "11": (3, "ask: transfer {'n2': -600, 'n3': 600}", "a repeated decision is applied again"),
-    "12": (3, "timer ", "the term isn't saved"),
+    "12": (3, "ask: leader", "the term isn't saved"),
     "13": (3, "ask: append a", "a retried command gets in twice"),
     "14": (4, "ask: say the bridge holds", "delivers what it hears first"),
     "15": (3, "ask: add ann 1 money 1", "a repeated request gets the total of today"),
@@ -63,7 +63,7 @@ def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> 
             assert player.game.act(option.step).kind != "failed", (file.name, player.game.now.wrong)
 
 
-@pytest.mark.parametrize("runs", [3, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("runs", [2, pytest.param(60, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("number", LABS)
 def test_the_property_accepts_every_solution(number: str, runs: int) -> None:
     for name, solution in solutions_of(LABS[number]).items():

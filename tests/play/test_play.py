@@ -157,6 +157,8 @@ def test_a_run_with_timers_or_without_a_failure_is_not_played() -> None:
     with gs.simulate(2, protocol=Clock, seed=1) as cluster:
         cluster.sleep_sync(3)
     with pytest.raises(BadRequest, match="nothing is wrong"):
+        gs.play(Clock, run=cluster, always=lambda nodes: None)
+    with pytest.raises(BadRequest, match="no property was checked"):
         gs.play(Clock, run=cluster)
     cluster = gs.simulate(2, protocol=Clock, seed=1)
     with cluster:

@@ -68,7 +68,7 @@ def test_a_game_has_named_nodes_and_a_model_with_initial_and_kinds(by_keywords: 
     assert player.names == ["east", "west"]
     stale_read(player)
     assert player.view["lights"] == [["counter", False], ["no exception", True]]
-    assert "105" in player.view["wrong"]
+    assert player.view["wrong"].startswith("west's read -> 100 is impossible")
     again = gs.play(Stock, token=player.token)
     assert again.names == player.names
     assert again.view["note"].startswith(f"{player.view['wrong']}, after 3 steps")
@@ -148,12 +148,14 @@ def stale_run() -> Any:
     return cluster
 
 
-@pytest.mark.parametrize("spec", [STOCK, PEEKED], ids=["model", "invariant"])
-def test_a_run_and_its_recording_open_with_the_properties_of_a_specification(stale_run: Any, spec: Any) -> None:
-    assert "105" in gs.play(spec, run=stale_run).view["note"]
+@pytest.mark.parametrize(("spec", "words"), [(STOCK, "n2's read -> 100 is impossible"), (PEEKED, "the counts differ")])
+def test_a_run_and_its_recording_open_with_the_properties_of_a_specification(
+    stale_run: Any, spec: gs.Specification, words: str
+) -> None:
+    assert words in gs.play(spec, run=stale_run).view["note"]
     recording = stale_run.recording_sync()
-    assert "105" in gs.play(recording, spec).view["wrong"]
-    assert "105" in gs.play(gs.replay(recording, spec), Stock).view["wrong"]
+    assert words in gs.play(recording, spec).view["wrong"]
+    assert words in gs.play(gs.replay(recording, spec), Stock).view["wrong"]
 
 
 def test_the_game_of_a_situation_has_the_properties_of_the_check() -> None:

@@ -1,0 +1,51 @@
+"""Builds the specification of a game from the arguments of ``gs.play``, a token or a replay."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from gostore.check.specification import Specification
+from gostore.core.errors import ConfigError
+from gostore.explore.counterexample_token import Token
+from gostore.explore.search_config import parse_client_requests
+from gostore.play.checked_properties import has_property
+from gostore.play.request_discovery import ROUNDS, find_request_kinds, infer_check
+from gostore.protocol import prepare
+
+
+def completed_by_replay(spec: Specification, replayed: Specification) -> Specification:
+    """Return ``spec`` with the classes and the properties of a replay, unless it has its own."""
+    if spec.protocol is None:
+        spec = spec.replace(protocol=replayed.protocol, others=replayed.others)
+    return spec if has_property(spec) else replayed.replace(protocol=spec.protocol, others=spec.others)
+
+
+def specification_of(protocol: Any, **arguments: Any) -> Specification:
+    """Return the specification of a class, or a given one, with those of the ``arguments`` that are not None."""
+    spec = protocol if isinstance(protocol, Specification) else Specification(protocol)
+    return spec.replace(**{name: value for name, value in arguments.items() if value is not None})
+
+
+def with_token(spec: Specification, token: Token) -> Specification:
+    """Return the specification of ``token``, with the code of ``spec``, and its requests if they extend the token's."""
+    stored = token.specification(spec)
+    given = parse_client_requests(spec.ask, spec.names)
+    extends = spec.names == stored.names and len(given) >= len(token.asks)
+    if extends and all(mine[: len(theirs)] == theirs for mine, theirs in zip(given, token.asks, strict=False)):
+        return stored.replace(ask=spec.ask)
+    return stored
+
+
+def with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
+    """Complete the arguments of ``gs.play(Turn)`` with the requests that the class mentions, and a check that fits."""
+    kinds = find_request_kinds(prepare(spec.protocol).source.source)
+    if spec.ask is None and kinds:
+        spec = spec.replace(ask=dict.fromkeys(spec.names, kinds * ROUNDS))
+    return spec.replace(check=infer_check(kinds)) if infers_check and not has_property(spec) else spec
+
+
+def fault_limit(name: str, value: Any, default: int) -> int:
+    """Return the argument ``timers`` or ``crashes``, or ``default`` for None. Raises :class:`ConfigError`."""
+    if value is not None and (type(value) is not int or value < 0):
+        raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
+    return default if value is None else value
