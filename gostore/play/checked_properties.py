@@ -17,7 +17,7 @@ NO_PROPERTY: Final = "No property is checked: the game notices only an exception
 
 _DELIVERY_CHECKS: Final = {
     "order": "No two nodes deliver two values in opposite orders.",
-    "agreement": "The nodes that deliver anything deliver the same values.",
+    "agreement": "The nodes that deliver anything deliver the same values; a node may lag until no step is left.",
     "once": "No node delivers a value twice.",
 }
 

@@ -12,23 +12,21 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, PolicyError
-from gostore.explore.counterexample_token import Token, Walk, encode_steps, shrink_counterexample, text_of
+from gostore.explore.counterexample_token import Token, Walk, cut_text, encode_steps, shrink_counterexample, text_of
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.object_states import HiddenStateFound
-from gostore.explore.model.transitions import Event, Outcome
-from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.model.transitions import Outcome
+from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant, violation_in
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import unpack
 
 NETWORKS: Final = {"lossy": "once", "fifo": "fifo"}
 POSITIONS_MAX: Final = 2_000
-ORDER: Final = ("request", "message", "timer", "double", "lose", "cut", "cut_copy", "crash", "restart")
+ORDER: Final = ("request", "message", "timer", "double", "lose", "crash", "restart", "cut", "cut_copy", "start")
 """The order in which a node's options are listed. Duplication, loss and crash variants appear next to their step."""
 
-CUT: Final = ", but loses its power before this is saved, and starts again"
-_START: Final = Event("start")
 
 GameTokenStep = tuple[str, int, Any, int]
 """A step in the form that a replay token stores, which is valid in any search or game of the same class."""
@@ -70,6 +68,8 @@ class Option:
     words: str
     step: Step
     off: str = ""
+    hint: str = ""
+    """For a crash during a save, the sentence that says when the power fails."""
 
 
 def with_invariant(found: Setup, always: Invariant | None) -> Setup:
@@ -110,9 +110,7 @@ class Game:
 
         If the step was already tried here, the game moves to the existing position.
         """
-        # A dropped message is identified in the same way as a delivered one.
-        _, node, what, cut = self.now.walk.told(step._replace(kind="message") if step.kind == "lose" else step)
-        return self.take((step.kind, node, what, cut))
+        return self.take(self.now.walk.told(step))
 
     def take(self, told: GameTokenStep) -> Position:
         """Take a step that is encoded as in a replay token, and return the new position in the game tree.
@@ -156,13 +154,13 @@ class Game:
 
     def _after(self, parent: Position, told: GameTokenStep, number: int) -> Position:
         walk = parent.walk.copy()
-        step = walk.step_of(("message", *told[1:]) if told[0] == "lose" else told)._replace(kind=told[0])
+        step = walk.step_of(told)
         rules, before = walk.rules, walk.world
         if step.kind == "request" and step.what not in rules.clients.can_ask(before.clients):
             raise BadRequest(f"a client of {self.names[step.node]} sends a request before it has its previous reply")
         position = Position(
             number, parent.number, told, self._sentence(rules, before, step), before, step,
-            _outcomes(rules, before, step), walk, self._words(rules, before, step),
+            rules.effects(before, step), walk, self._words(rules, before, step),
             after_loss=parent.after_loss or step.kind == "lose",
         )  # fmt: skip
         try:
@@ -176,7 +174,7 @@ class Game:
     def _judge(self, position: Position) -> None:
         """Record in ``position`` whether its global state violates the invariant, or is a deadlock."""
         rules, world = position.walk.rules, position.walk.world
-        if self.always is not None and (wrong := evaluate_invariant(self.always, rules.apps(world.nodes))):
+        if self.always is not None and (wrong := violation_in(rules, self.always, world.nodes)):
             position.wrong, position.kind = wrong, "always"
         elif not position.after_loss and rules.is_stuck(world):
             position.wrong, position.kind = rules.clients.at_end(world.clients), "waits"
@@ -219,7 +217,7 @@ class Game:
     # available moves
 
     def possible(self) -> list[Step]:
-        """Return the enabled steps, not including message drops. The list is empty once the execution has ended."""
+        """Return the enabled steps, without the drops of a lossy network. There are none after a violation."""
         if self.now.wrong:
             return []
         return self._safely(lambda: list(self.now.walk.rules.steps(self.now.walk.world)))
@@ -235,10 +233,16 @@ class Game:
         walk = self.now.walk
         rules, world = walk.rules, walk.world
         steps = list(rules.steps(world))
+        for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
+            yield Option(step.node, "start", "⚡ in the first start", step, hint=self._sentence(rules, world, step))
         for step in steps:
             words = self._words(rules, world, step)
             if step.cut:
-                yield Option(step.node, "cut_copy" if step.kind == "double" else "cut", words, step)
+                kind = "cut_copy" if step.kind == "double" else "cut"
+                yield Option(step.node, kind, words, step, hint=self._sentence(rules, world, step))
+            elif step.kind == "lose":
+                yield Option(step.node, "message", words, step._replace(kind="message"), "this node is down")
+                yield Option(step.node, "lose", words, step)
             elif step.kind == "message":
                 yield Option(step.node, "message", words, step)
                 double = step._replace(kind="double")
@@ -273,7 +277,8 @@ class Game:
         text, _, sender = self._words(rules, world, step).rpartition(" ← ")
         verb = {"message": "gets", "double": "gets", "lose": "never gets"}[step.kind]
         copy = ", and a copy stays in flight" if step.kind == "double" else ""
-        return f'{self.names[step.node]} {verb} "{text}" from {sender}{copy}{CUT if step.cut else ""}'
+        cut = cut_text(rules.outcome(world, step), step.cut)
+        return f'{self.names[step.node]} {verb} "{text}" from {sender}{copy}{cut}'
 
     def _words(self, rules: Rules, world: GlobalState, step: Step) -> str:
         match step.kind:
@@ -301,14 +306,22 @@ class Game:
         return positions[::-1]
 
     def steps(self) -> list[Step]:
-        """Return the steps that led to the current position. Drops are omitted: such a message just never arrives."""
-        return [position.step for position in self.path() if position.step is not None and position.step.kind != "lose"]
+        """Return the steps that led to the current position.
+
+        Drops are omitted unless channels are FIFO: in a lossy network, such a message just never arrives.
+        """
+        steps = [position.step for position in self.path() if position.step is not None]
+        return steps if self.found.channels == "fifo" else [step for step in steps if step.kind != "lose"]
 
     def fewest(self) -> tuple[GameTokenStep, ...]:
         """Shrink the current execution by removing unneeded steps one at a time, and return those that remain."""
-        rules = self.now.walk.rules
-        failure = Failure(self.now.wrong, self.now.kind, self.steps())
-        return encode_steps(rules, shrink_counterexample(rules, failure, self.always).steps)
+
+        def shrink() -> tuple[GameTokenStep, ...]:
+            rules = self.now.walk.rules
+            failure = Failure(self.now.wrong, self.now.kind, self.steps())
+            return encode_steps(rules, shrink_counterexample(rules, failure, self.always).steps)
+
+        return self._safely(shrink)
 
     def token(self) -> Token:
         """Return the current execution as a replay token, which also stores the specification."""
@@ -340,11 +353,3 @@ class Game:
     def attributes(self, position: Position) -> dict[str, dict[str, str]]:
         """Return the attributes of each node that is running at ``position``, as shortened strings."""
         return position.walk.rules.attributes(self._world(position))
-
-
-def _outcomes(rules: Rules, world: GlobalState, step: Step) -> tuple[Outcome, ...]:
-    whole = rules.outcome(world, step)
-    if not step.cut:
-        return (whole,)
-    until = whole.cuts[step.cut - 1]
-    return (until, rules.nodes.after(until.state, _START))

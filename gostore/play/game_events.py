@@ -67,17 +67,23 @@ class GameJournal:
         self._lives[node] += 1
         self._add(node, "node_started", time_s, incarnation=self._lives[node])
 
+    def _add_beginning(self, position: Position, time_s: float) -> None:
+        rules, from_start = position.walk.rules, self._game.found.start is None
+        sent = rules.sent_before(position.before)
+        cut = {later.step.node for later in self._game.path() if later.step and later.step.kind == "start"}
+        for node, name in enumerate(self._game.names):
+            if node in cut:  # a later step replaces this start
+                continue
+            if rules.nodes.states[position.before.nodes[node]].app >= 0:
+                if not from_start:
+                    self.words[len(self.events)] = f"{name}, as recorded"
+                self._start(name, time_s)
+            self._outcome(node, rules.nodes.start(node) if from_start else Outcome(0, tuple(sent[node])), time_s)
+
     def _add_position(self, position: Position, time_s: float) -> None:
         rules = position.walk.rules
         if position.step is None:
-            sent = rules.sent_before(position.before)
-            for node, name in enumerate(self._game.names):
-                from_start = self._game.found.start is None
-                if rules.nodes.states[position.before.nodes[node]].app >= 0:
-                    if not from_start:
-                        self.words[len(self.events)] = f"{name}, as recorded"
-                    self._start(name, time_s)
-                self._outcome(node, rules.nodes.start(node) if from_start else Outcome(0, tuple(sent[node])), time_s)
+            self._add_beginning(position, time_s)
             return
         step, name = position.step, self._game.names[position.step.node]
         match step.kind:
@@ -98,7 +104,7 @@ class GameJournal:
                 client, request_index = divmod(number, REQUESTS_MAX)
                 ask = rules.clients.asks[client][request_index]
                 self._open[number] = self.history.invoke(
-                    ask.client, ask.kind, None, {"node": name, "args": list(ask.args)}, time_s=time_s
+                    ask.client, ask.kind, None, {"node": name, "args": list(ask.args), "named": True}, time_s=time_s
                 )
                 self._add(
                     name, "request", time_s, operation=number, name=ask.kind, args=[short(arg) for arg in ask.args]
@@ -107,6 +113,8 @@ class GameJournal:
             case "timer":
                 self.words[len(self.events)] = f"timer {step.what} expires"
                 self._add(name, "note", time_s, text=f"timer {step.what}")
+            case "start":
+                self._start(name, time_s)
             case "crash" | "restart":
                 if rules.nodes.states[position.before.nodes[step.node]].app >= 0:
                     self._add(TESTBED, "fault", time_s, fault="power_cut", arguments={"node": name})
@@ -114,9 +122,11 @@ class GameJournal:
                     return
                 self._start(name, time_s)
         self._outcome(step.node, position.outcomes[0], time_s)
-        for outcome in position.outcomes[1:]:
-            self.words[len(self.events)] = f"{name} loses its power before this is saved"
+        if step.cut:
+            moment = "when" if position.outcomes[0].withheld else "before"
+            self.words[len(self.events)] = f"{name} loses its power {moment} this is saved"
             self._add(TESTBED, "fault", time_s, fault="power_cut", arguments={"node": name})
+        for outcome in position.outcomes[1:]:
             self._start(name, time_s)
             self._outcome(step.node, outcome, time_s)
 

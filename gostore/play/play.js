@@ -52,7 +52,10 @@ function show(model, element) {
   tree.setAttribute("aria-hidden", "true"); // the arrow keys offer the same navigation
   const diagram = make("div", { class: "gs-play-diagram" });
   const controls = make("div", { class: "gs-controls" }, back, forward, again, search, lights);
-  const scope = make("div", { class: "gs-scope" }, ...model.get("scope").map((line) => make("p", {}, line)));
+  const scope = make("div", { class: "gs-scope" }, ...model.get("scope").map((line) => {
+    const label = line.match(/^(Not checked|Checked|No property is checked):/)?.[0] ?? "";
+    return make("p", {}, make("b", {}, label), line.slice(label.length));
+  }));
   root.append(make("h3", {}, model.get("title")), scope, controls, note, wrong, says, cards.element, tree, diagram);
 
   const view = () => model.get("view");
@@ -81,7 +84,8 @@ function show(model, element) {
     const messages = new Map(); // option -> its line, to which the duplicate, drop and crash buttons are added
     const names = model.get("names");
     view().options.forEach(([nodeIndex, kind, words, off], number) => {
-      const [sign, title] = KINDS[kind] ?? [words, kind === "message" ? `deliver ${words}` : words];
+      const [sign, usual] = KINDS[kind] ?? [words, kind === "message" ? `deliver ${words}` : words];
+      const title = view().hints[number] || usual;
       const one = make("button", { "data-option": number, "data-kind": kind, title: off || title, "aria-label": KINDS[kind] ? `${title}: ${words}` : title }, sign);
       one.disabled = Boolean(off);
       one.addEventListener("click", () => {

@@ -176,6 +176,8 @@ class Player(FallbackWidget):
         end = self.game.at
         wrong = GameJournal(self.game).sentence() or "No violation"
         self.game.at = 0
+        if not end:
+            return f"{wrong}, before the first step."
         return f"{wrong}, after {len(self.game.path(end)) - 1} steps. Press the right arrow to see them."
 
     # drawing
@@ -188,7 +190,7 @@ class Player(FallbackWidget):
         self._wrong = story.sentence() if now.wrong else ""
         steps = len(game.path()) - 1
         says = now.words
-        if now.wrong:
+        if now.wrong and steps:
             fewer = len(game.fewest())
             says += f". You broke it in {steps} steps." + (
                 f" {fewer} are enough." if fewer < steps else " Each of them is needed."
@@ -200,6 +202,7 @@ class Player(FallbackWidget):
             "nodes": self._nodes(game.attributes(now), story.events), "before": self._nodes(game.attributes(before)),
             "flight": self._flight(),
             "options": [[o.node, o.kind, o.words, o.off] for o in self._options],
+            "hints": [option.hint for option in self._options],
             "tree": [[p.parent, p.words, bool(p.wrong)] for p in game.positions],
             "lights": [[light.name, not light.violated] for light in lights],
             "pending": [light.name for light in lights if not light.evaluated],

@@ -59,7 +59,7 @@ def count_situations(game: Game) -> Facts:
     facts = Facts().read(GameJournal(game).events)
     for position in game.path():
         facts.saves |= any(outcome.cuts for outcome in position.outcomes)
-        facts.found[UNSAVED] += position.step is not None and position.step.cut > 0
+        facts.found[UNSAVED] += bool(position.step and position.step.cut and not position.outcomes[0].withheld)
     return facts
 
 

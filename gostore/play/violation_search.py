@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from itertools import takewhile
 from typing import Final
 
 from gostore.check.specification import BUDGET_MAX, Specification
@@ -20,7 +19,7 @@ from gostore.explore.counterexample_token import Token, shrink_counterexample
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
-from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
 from gostore.explore.search_config import Setup
 from gostore.play.checked_properties import has_property
 from gostore.play.game import NETWORKS
@@ -73,13 +72,25 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
             result, covers_game = wider, wider.complete
     if result.found is not None:
         return SearchAnswer(result.counterexample)
-    sentence = _describe(result, whole, is_partial)
-    if covers_game:
-        return SearchAnswer(None, sentence)
-    seeds = iter(range(RUNS))
-    token = random_counterexample(found, budget, takewhile(lambda _: time.monotonic() < end_s, seeds))
-    runs = plural(next(seeds, RUNS + 1) - 1, "random execution")
-    return SearchAnswer(token, f"{sentence} This is only a part of the game; {runs} of all of it found nothing either.")
+    sentences = [_describe(result, whole, is_partial)]
+    token = None
+    if not covers_game:
+        played: list[int] = []
+        token = random_counterexample(found, budget, _seeds_until(end_s, played))
+        runs = plural(len(played), "random execution")
+        sentences.append(f"That is only a part of this game; {runs} of all of it found nothing either.")
+    if not has_property(whole):
+        sentences.append("No property was checked, so the class may still be wrong.")
+    elif is_partial:
+        sentences.append("The class may still be wrong in what the game does not check.")
+    return SearchAnswer(token, " ".join(sentences))
+
+
+def _seeds_until(end_s: float, played: list[int]) -> Iterator[int]:
+    """Yield up to :data:`RUNS` seeds until the time ``end_s``, and append each to ``played``."""
+    while len(played) < RUNS and time.monotonic() < end_s:
+        played.append(len(played))
+        yield played[-1]
 
 
 def _small_part(spec: Specification) -> Specification:
@@ -99,9 +110,9 @@ def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str
     """Describe a search without a violation. Only a complete specification lets it say that nothing breaks a class."""
     states = plural(result.worlds, "state")
     if not has_property(spec):
-        return f"The class raised no exception in {states}. No property was checked, so it may still be wrong."
+        return f"The class raised no exception in {states}."
     if is_partial and result:
-        return f"What the game checks holds in {states}. The class may still be wrong in what it does not check."
+        return f"What the game checks holds in {states}."
     return result.sentence
 
 
@@ -178,6 +189,6 @@ def _first_failure(
             world = rules.after(world, step)
         except ViolationFound as error:
             return Failure(str(error), error.kind, steps)
-        if always is not None and (violation := evaluate_invariant(always, rules.apps(world.nodes))):
+        if always is not None and (violation := violation_in(rules, always, world.nodes)):
             return Failure(violation, "always", steps)
     return None

@@ -56,6 +56,9 @@ def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> 
         assert len(player.names) == nodes
         assert player.scope[0].startswith("Checked: ")
         assert player.scope[1] == f"Not checked: {lab.not_specified}."
+        if (number, file.suffix) == ("12", ".ipynb"):  # every node of the starting class names itself as the leader
+            assert player.view["wrong"].startswith("for term")
+            continue
         options = [option for option in player.game.options() if option.kind in ("request", "timer")]
         assert any(option.words.startswith(move) for option in options), file.name
         for option in options:

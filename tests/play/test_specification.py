@@ -184,3 +184,43 @@ def test_a_run_that_is_too_large_for_a_game_says_so() -> None:
     assert not situations.playable
     with pytest.raises(BadRequest, match="nodes = 17"):
         situations.make(1)
+
+
+class Announcer:
+    """Announces its epoch before it has saved it."""
+
+    def __init__(self, me: Any) -> None:
+        self.me, self.epoch, self.heard = me, (me.saved or 0) + 1, 0
+
+    def on_start(self) -> None:
+        self.me.send(self.me.peers[0], self.epoch)
+        self.me.save(self.epoch)
+
+    def on_message(self, sender: str, epoch: int) -> None:
+        self.me.deliver(epoch)
+
+
+def test_a_player_cuts_the_power_in_the_first_start() -> None:
+    player = gs.play(gs.Specification(Announcer, 2, channels="fifo", crashes=1, check="once"))
+    act(player, 0, "start")
+    assert player.view["nodes"]["n1"]["state"] == "down"
+    act(player, 0, "restart")
+    act(player, 1, "message")
+    act(player, 1, "message")
+    assert player.view["wrong"] == "n2 delivered 1 twice"
+    assert [row.words for row in player.space_time().rows if row.event.kind == "node_started"].count(
+        "starts, life 1"
+    ) == 2
+    assert gs.replay(player.token, Announcer).violation == "n2 delivered 1 twice"
+    assert searched(gs.play(player.spec)).startswith("n2 delivered 1 twice")
+
+
+def test_a_fifo_channel_loses_a_message_only_while_its_receiver_is_down() -> None:
+    player = gs.play(Turn, 2, channels="fifo")
+    act(player, 0, "request")
+    assert not any(option.kind == "lose" for option in player.game.options())
+    act(player, 1, "crash")
+    act(player, 1, "lose")
+    act(player, 1, "restart")
+    assert not any(option.kind == "message" for option in player.game.options())
+    assert gs.play(Turn, token=player.token).view["note"].startswith("No violation, after 4 steps")
