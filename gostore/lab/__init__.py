@@ -30,6 +30,7 @@ if TYPE_CHECKING:
         last_fault,
         last_message,
         request_events,
+        require,
         simplest,
     )
     from gostore.lab.grading.grader import grade
@@ -60,6 +61,7 @@ __all__ = [
     "prove",
     "read_submission",
     "request_events",
+    "require",
     "simplest",
 ]  # fmt: skip
 
@@ -76,6 +78,7 @@ __getattr__, __dir__ = lazy(
             "last_fault",
             "last_message",
             "request_events",
+            "require",
             "simplest",
         ),
         "gostore.lab.checks",

@@ -11,14 +11,19 @@ import inspect
 import random
 import traceback
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore.check.history import Operation
 from gostore.core.events import Event
+from gostore.core.verdict import VIOLATED
 from gostore.protocol.values import pack
+
+if TYPE_CHECKING:
+    from gostore.check.api import Answer
 
 T = TypeVar("T")
 
@@ -64,6 +69,17 @@ class Inconclusive(Wrong):
 
     ``text`` gives the reason, and ``hint`` the remedy.
     """
+
+
+def require(found: Answer, hint: str = "") -> None:
+    """Fail the check unless ``found``, a result of ``gs.check``, holds.
+
+    Raises :class:`Wrong` with ``hint`` for a violation, and :class:`Inconclusive` if nothing was judged.
+    """
+    if found.outcome == VIOLATED:
+        raise Wrong(found.sentence, time_s=found.time_s, hint=hint, about=found.about)
+    if not found:
+        raise Inconclusive(found.reason, hint=UNANSWERED)
 
 
 def _time_s(fact: Any) -> float:
@@ -169,7 +185,8 @@ def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
         return run()
     except Wrong:
         for other in simpler:
-            other()
+            with suppress(Inconclusive):
+                other()
         run()  # repeat it, because the last run is the one that is shown
         raise
 

@@ -4,7 +4,7 @@ import asyncio
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, simplest
+from gostore.lab import Wrong, asked, check, require, simplest
 from gostore.lab.adversary import Adversary, Allowed
 
 NODES = 5
@@ -212,9 +212,7 @@ def often(turn_class, rng, copies, hint):
 
 
 def alone(cluster, hint=""):
-    found = gs.check(cluster, "lock")
-    if not found:
-        raise Wrong(found.sentence, time_s=found.time_s, hint=hint, about=found.about)
+    require(gs.check(cluster, "lock"), hint)
 
 
 @check(points=4, hint=BOTH, once=True)

@@ -33,5 +33,5 @@ PLANTED = {
 
 def judge(cluster):
     found = gs.check(cluster, "register")
-    if not found:
+    if found.outcome == "violated":
         raise Wrong(found.sentence, time_s=found.time_s)

@@ -4,7 +4,7 @@ import asyncio
 
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
-from gostore.lab import Wrong, asked, check, last_fault, simplest
+from gostore.lab import Wrong, asked, check, last_fault, require, simplest
 from gostore.lab.adversary import Adversary, Allowed
 
 NODES = ["n1", "n2", "n3", "n4", "n5"]
@@ -53,9 +53,7 @@ async def read(cluster, node, expected, hint="", what=""):
 
 def in_order(cluster, hint=""):
     """All results fit one order of the operations (linearizable)."""
-    found = gs.check(cluster, "register")
-    if not found:
-        raise Wrong(found.sentence, time_s=found.time_s, hint=hint, about=found.about)
+    require(gs.check(cluster, "register"), hint)
 
 
 @check(points=1, hint="n5 is switched off. Who waits for it?", once=True)

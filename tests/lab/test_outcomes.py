@@ -20,7 +20,7 @@ from gostore.lab.ui.notebook_interface import CheckFailed
 
 CHECKS = """
 import gostore as gs
-from gostore.lab import Inconclusive, check
+from gostore.lab import Inconclusive, check, require
 
 ASK = {"n1": [("write", "x", 1), ("read", "x")], "n2": [("read", "x")]}
 SPECIFICATION = gs.Specification(nodes=2, ask=ASK, check="register", timers=1)
@@ -58,6 +58,21 @@ class Store:
 
 STALE = STORE.replace("self.waiting.reply(message[1])", "self.waiting.reply(None)")
 UNCOPYABLE = STORE.replace("me, None, None\n", "me, None, None\n        self.spare = (n for n in range(3))\n")
+WITHOUT_READS = """
+class Store:
+    def on_request(self, request):
+        if request.kind == "write":
+            return request.reply()
+        self.me.send(self.me.peers[0], "hello")
+        self.me.timer("later", 1e4)
+
+    def on_message(self, sender, message):
+        self.me.timer("later", 1e4)
+
+    def on_timer(self, name):
+        self.count = getattr(self, "count", 0) + 1
+        self.me.timer("later", 1e4)
+"""
 
 
 def lab_with(folder: Path, body: str) -> Lab:
@@ -158,13 +173,7 @@ def test_a_failure_that_no_replay_reproduces_earns_nothing(tmp_path: Path, monke
             STORE.replace('if request.kind == "write"', 'if request.args[0] and request.kind == "write"'),
             "raises an exception",
         ),
-        (
-            COMPLETE,
-            STORE.replace("        if self.me.peers[0] <", "        self.me.send(self.me.peers[0], [0, 0])\n"
-                          "        return self.me.timer('never', 1e4)\n        if self.me.peers[0] <")
-            + "    def on_timer(self, name):\n        self.me.timer('never', 1e4)\n",
-            "",
-        ),
+        (COMPLETE, WITHOUT_READS, "no order answers n1's request read"),
         ("raise Inconclusive('the run was too short')", STORE, "too short"),
     ],
     ids=["cut off at once", "no property", "no peek", "peek raises", "reads never return", "raised by the check"],
@@ -173,6 +182,18 @@ def test_a_vacuous_search_earns_nothing(tmp_path: Path, body: str, source: str, 
     result = result_of(tmp_path, body, source)
     assert (bool(result), result.points) == (False, 0)
     assert reason in result.reason
+
+
+@pytest.mark.parametrize(
+    ("requests", "source", "outcome"), [(2, STORE, "holds"), (2, STALE, "violated"), (0, STORE, "inconclusive")]
+)
+def test_a_check_can_require_that_a_history_holds(tmp_path: Path, requests: int, source: str, outcome: str) -> None:
+    body = f"""with store.simulate(2, 1) as cluster:
+        for request in [("n1", "write", "x", 1), ("n2", "read", "x")][:{requests}]:
+            cluster.ask_sync(*request)
+        require(gs.check(cluster, "register"))"""
+    result = result_of(tmp_path, body, source)
+    assert (result.outcome, result.points) == (outcome, 3 * (outcome == "holds"))
 
 
 def test_an_exception_without_a_violation_is_inconclusive(tmp_path: Path) -> None:

@@ -289,9 +289,12 @@ def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | 
         wrong.text = SEED_AND_TIME.sub("", wrong.text)
     # An exception in the class explains more than its consequences do, and is a failure even if it had none.
     trouble = subject.trouble()
-    if trouble is not None and (wrong is None or isinstance(wrong, Inconclusive)):  # no violation has followed from it
-        trouble = Inconclusive(trouble.text, time_s=trouble.time_s, hint=trouble.hint, about=trouble.about)
-    wrong = trouble or wrong or subject.silence() or subject.withheld
+    if wrong is not None and not isinstance(wrong, Inconclusive):
+        wrong = trouble or wrong
+    elif trouble is not None:  # no violation has followed from it
+        wrong = Inconclusive(trouble.text, time_s=trouble.time_s, hint=trouble.hint, about=trouble.about)
+    elif wrong is None or wrong.hint == UNANSWERED:  # silence explains best why a run had nothing to judge
+        wrong = subject.silence() or wrong or subject.withheld
     if wrong is not None or isinstance(value, bool) or not isinstance(value, int | float):
         return wrong, None
     return None, float(value)
