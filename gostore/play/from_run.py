@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
-from gostore.recordings.recorder import MESSAGE, REQUEST, key_of_timer
+from gostore.recordings.recorder import MESSAGE, MET, REQUEST, key_of_timer
 from gostore.recordings.recording import RecordedRequest, RecordedStep, Recording
 
 
@@ -35,6 +35,8 @@ def steps_of_run(cluster: Any) -> list[GameTokenStep]:
     for event in cluster.events:
         if event.kind == "node_started" and event.data["incarnation"] > 1:
             raise BadRequest("a node was started again in it")
+        if event.kind == "node_started" and event.node not in names:
+            raise BadRequest(f"{event.node} was removed in it")
         if event.kind == "recv":
             sender, index = names.index(event.data["from"]), event.data["message"] - 1
             steps.append(("message", names.index(event.node), [sender, index], 0))
@@ -64,11 +66,15 @@ def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequenc
     for step in steps:
         if game.now.wrong:
             return
+        if step.kind == MET or step.node not in game.names:
+            raise BadRequest("a node is added or removed")
         node = game.names.index(step.node)
         match step.kind:
             case 0 if step.what[0] > 1:  # BEGUN
                 game.take(("restart", node, None, 0))
             case 1:  # MESSAGE
+                if step.what[0] not in game.names:
+                    raise BadRequest(f"a message of {step.what[0]} arrives, which has been removed")
                 sender = game.names.index(step.what[0])
                 key = (step.node, *step.what[:2])
                 left[key] -= 1

@@ -35,8 +35,8 @@ from gostore.play.game_specification import (
 )
 from gostore.play.request_discovery import infer_check
 from gostore.play.violation_search import find_violation
-from gostore.recordings.recorder import BEGUN
-from gostore.recordings.recording import Recording, as_recording
+from gostore.recordings.recorder import BEGUN, MET
+from gostore.recordings.recording import RecordedStep, Recording, as_recording
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.spacetime.step_player import state_after
@@ -284,17 +284,14 @@ def play_recording(
     if not has_property(spec):
         spec = spec.replace(check=infer_check([request.kind for request in loaded.asked]))
     run = recording if isinstance(recording, RecordingReplay) else replay_recording(loaded, spec)
-    spec = spec.replace(nodes=list(loaded.nodes), channels=loaded.channels)
     end = run.broken_at or run.step
-    first = {recorded.node: number for number, recorded in reversed([*enumerate(run.steps, 1)])}
-    begins = [max(*first.values(), end - BEFORE)] if step is None else [step]
-    whole = all(run.steps[number - 1].kind == BEGUN for number in first.values())
-    if step is None and whole and end <= POSITIONS_MAX // 2:
-        begins.insert(0, 0)
-    for begin in begins:
-        start = run.at(begin) if begin else None
-        asks = asks_of_recording(loaded, run.steps[begin:])
-        player = make_player(setup_for(spec.replace(ask=asks), None if start is None else start.cluster))
+    for begin in _beginnings(run.steps, end) if step is None else [step]:
+        start = run.at(begin).cluster if begin else None
+        names = loaded.nodes if start is None else tuple(start.nodes)
+        asks = asks_of_recording(loaded, [later for later in run.steps[begin:] if later.node in names])
+        classes = {name: own for name, own in (spec.others or {}).items() if name in names}
+        scenario = spec.replace(nodes=names, others=classes, channels=loaded.channels, ask=asks)
+        player = make_player(setup_for(scenario, start))
         try:
             take_recorded(player.game, run.steps[begin:end], loaded.asked)
             note = ""
@@ -302,8 +299,22 @@ def play_recording(
             note = f"From here on, this run depends on more than its messages: {error.message}"
         if player.game.now.wrong or not run.violation:
             break
+    else:
+        note = f'The game does not reach the violation of the recorded run, "{run.violation}". {note}'
     player._draw(note)
     return player
+
+
+def _beginnings(steps: Sequence[RecordedStep], end: int) -> list[int]:
+    """Return the recorded steps at which a game that ends at step ``end`` may begin, best first; 0 is the start.
+
+    The nodes of a game are fixed, so it begins after the last node was added or removed.
+    """
+    first = {recorded.node: number for number, recorded in reversed([*enumerate(steps, 1)])}
+    if changes := [number for number, recorded in enumerate(steps, 1) if recorded.kind == MET]:
+        return [max(end - BEFORE, 0, *(number for number in (*first.values(), *changes) if number <= end))]
+    is_whole = all(steps[number - 1].kind == BEGUN for number in first.values()) and end <= POSITIONS_MAX // 2
+    return [*([0] if is_whole else []), max(*first.values(), end - BEFORE)]
 
 
 def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
@@ -315,9 +326,18 @@ def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
         raise BadRequest(f"only a run that depends on nothing but its messages can be played: {error}") from None
     if game.now.wrong:
         return game.fewest()
-    if has_property(player.spec):
-        raise BadRequest("nothing is wrong in this run, as far as this check can tell: name another check")
-    raise BadRequest("no node raised an exception in this run, and no property was checked: pass check= or always=")
+    if not has_property(player.spec):
+        raise BadRequest("no node raised an exception in this run, and no property was checked: pass check= or always=")
+    # The game may have missed a violation that needs timers or altered messages, so ask a faithful replay.
+    replayed = replay_recording(run.recording_sync(), player.spec.replace(others=run.programs()))
+    if replayed.violation:
+        raise BadRequest(
+            f"only a run that depends on nothing but its messages can be played, and {replayed.violation!r} needs "
+            "more: use gs.play(cluster.recording_sync(), ...)"
+        )
+    raise BadRequest(
+        replayed.reason or "nothing is wrong in this run, as far as this check can tell: name another check"
+    )
 
 
 def play(

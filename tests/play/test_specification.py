@@ -11,7 +11,7 @@ from gostore.core.errors import BadRequest, PolicyError
 from gostore.play.player import Player
 from gostore.play.situation_search import count_situations
 from gostore.play.situations import OVERLAP
-from tests.play.test_play import Turn, act
+from tests.play.test_play import Clock, Turn, act
 
 
 class Stock:
@@ -224,3 +224,23 @@ def test_a_fifo_channel_loses_a_message_only_while_its_receiver_is_down() -> Non
     act(player, 1, "restart")
     assert not any(option.kind == "message" for option in player.game.options())
     assert gs.play(Turn, token=player.token).view["note"].startswith("No violation, after 4 steps")
+
+
+@pytest.mark.parametrize("change", ["add", "remove"])
+def test_a_recording_is_played_with_the_nodes_that_it_has_at_its_violation(change: str) -> None:
+    with gs.simulate(3, protocol=Stock) as cluster:
+        cluster.ask_sync("n1", "look")
+        cluster.add_node_sync() if change == "add" else cluster.remove_node_sync("n3")
+        cluster.sleep_sync(1)
+        cluster.ask_sync("n1", "restock", 5)
+        cluster.ask_sync(list(cluster.nodes)[-1], "look")
+    player = gs.play(cluster.recording_sync(), STOCK)
+    assert player.names == list(cluster.nodes)
+    assert "read -> 100 is impossible" in player.view["wrong"]
+
+
+def test_a_run_is_not_acquitted_because_the_game_misses_its_violation() -> None:
+    with gs.simulate(2, protocol=Clock) as cluster:
+        cluster.sleep_sync(3)
+    with pytest.raises(BadRequest, match="'late' needs more"):
+        gs.play(Clock, run=cluster, always=lambda nodes: "late" if nodes["n1"].ticks else None)
