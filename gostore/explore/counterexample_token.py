@@ -34,6 +34,8 @@ if TYPE_CHECKING:
 
 PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
+CUT: Final = ", but loses its power before this is saved, and starts again"
+"""The clause for the usual crash during a save; see :func:`cut_text`."""
 _ARGUMENT_OF: Final = {"always": "always", "check": "check", "waits": "check"}
 """Maps a kind of violation to the argument that gives the violated property."""
 
@@ -310,5 +312,7 @@ def cut_text(outcome: Outcome, cut: int) -> str:
     if not cut:
         return ""
     is_saved = outcome.cuts[abs(cut) - 1].withheld
+    if cut > 0 and not is_saved:
+        return CUT
     moment = "when this is saved, before it can act on it" if is_saved else "before this is saved"
     return f", but loses its power {moment}{', and starts again' if cut > 0 else ''}"
