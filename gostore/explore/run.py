@@ -24,7 +24,7 @@ from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
-from gostore.explore.search.deadlock import exact_search, find_livelock
+from gostore.explore.search.deadlock import always_retries, early_messages, find_livelock
 from gostore.explore.search.duplicate_independence import is_duplicate_independent
 from gostore.explore.search.duplicating_network import DuplicatingSearch
 from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
@@ -213,22 +213,38 @@ class _SearchSession:
         deadlocks are excluded.
         """
         with self._within_limits():
-            search = ended if isinstance(ended, ReferenceSearch) else exact_search(ended.rules, self._exact)
-            if search is not ended and search is not self._exact:
-                self.searches.append(search)
-            most = max(search.worlds + self.worlds_max - self._searched(), min(STUCK_WORLDS_MAX, self.worlds_max))
-            if not self._visit(search, most):
+            search = self._exhaustive(ended)
+            if search is None:
                 return None
-            if search.failure is not None:
-                return search, search.failure
-            if not search.complete:
-                self.deadlocks_open = f"the search for requests that wait for ever needs more than {most:,} worlds"
-                return None
-            if (failure := find_livelock(search)) is not None:
+            if (failure := search.failure or find_livelock(search)) is not None:
                 return search, failure
             if undecided := search.rules.rescue.undecided:
                 self.stopped = self._why_stop()
                 self.deadlocks_open = f"the nodes keep reaching new states in a possible deadlock ({undecided})"
+        return None
+
+    def _exhaustive(self, ended: AnySearch) -> ExactlyOnceSearch | ReferenceSearch | None:
+        """Return a search that has found a deadlock or has visited every state without loss, duplicates and crashes.
+
+        Return None if the protocol needs no such search, or if a limit stops it.
+        """
+        if isinstance(ended, ReferenceSearch):
+            return ended
+        rules = ended.rules.again("once", Budget(self.budget.timers))
+        search = self._exact or ExactlyOnceSearch(rules)
+        search.stop_at_deadlock()
+        if search.failure is None and not search.complete and always_retries(ended):
+            return None
+        most = max(search.worlds + self.worlds_max - self._searched(), min(STUCK_WORLDS_MAX, self.worlds_max))
+        while self._visit(search, most):
+            if search.failure is None and not search.complete:
+                self.deadlocks_open = f"the search for requests that wait for ever needs more than {most:,} worlds"
+                break
+            if search.failure is not None or not (early := early_messages(search)):
+                return search
+            # The ignored messages are finite in number, and each round consumes more of them.
+            search = ExactlyOnceSearch(rules, consumed=search.consumed | early)
+            search.stop_at_deadlock()
         return None
 
     def _advance(self) -> AnySearch | None:

@@ -60,6 +60,7 @@ class Clients:
         self._numbers: dict[ClientState, int] = {}
         self._can_ask: dict[int, tuple[int, ...]] = {}
         self._told: dict[tuple[int, int, VisibleEffects], int | Rejection] = {}
+        self._at_end: dict[int, str] = {}
         self.first = self._number(ClientState((0,) * len(asks), before.lost, before.known))
 
     def _number(self, front: ClientState) -> int:
@@ -148,6 +149,8 @@ class Clients:
         """
         if not self._before.calm:
             return ""
-        front = self.fronts[number]
-        waiting = tuple(request for request in self.waiting(number) if request not in front.lost)
-        return self.judge.at_end(front.known, waiting)
+        if number not in self._at_end:
+            front = self.fronts[number]
+            waiting = tuple(request for request in self.waiting(number) if request not in front.lost)
+            self._at_end[number] = self.judge.at_end(front.known, waiting)
+        return self._at_end[number]

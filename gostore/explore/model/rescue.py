@@ -19,6 +19,7 @@ import random
 import time
 from collections import defaultdict
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from gostore.explore.model.clients import Clients
@@ -27,6 +28,9 @@ from gostore.explore.model.transitions import Event, NodeTransitions
 
 RUN_STEPS_MAX: Final = 10_000
 """The length of the random run. It covers a timeout of a minute beside heartbeats of three nodes every 0.1 s."""
+
+RETRY_STEPS_MAX: Final = 300
+"""The length of the random run that looks for a retransmission. It only saves work, so it may miss one."""
 
 REVISITS_MAX: Final = 32
 """The random run ends when this many successive steps have reached no new state."""
@@ -71,6 +75,7 @@ class RescueSearch:
         self._nodes = nodes
         self._clients = clients
         self._is_fifo = is_fifo
+        self._rng = random.Random(1)
         self._rescued: set[_Situation] = set()
         self._doomed: set[_Situation] = set()
 
@@ -86,7 +91,7 @@ class RescueSearch:
         if self.undecided:
             return False
         try:
-            self._run(first)
+            self._run(first, RUN_STEPS_MAX)
             if self._search(first):
                 return True
         except _Rescued:
@@ -97,10 +102,18 @@ class RescueSearch:
         self.undecided = self._clients.at_end(clients)
         return False
 
-    def _run(self, situation: _Situation) -> None:
+    def retries(self, nodes: tuple[int, ...], clients: int) -> bool:
+        """Return whether a short run shows that timers produce a reply, even if no message in flight arrives first."""
+        first = _Situation(nodes, clients, ())
+        if first not in self._rescued:
+            with suppress(_Rescued, _OutOfTime):
+                self._run(first, RETRY_STEPS_MAX)
+        return first in self._rescued
+
+    def _run(self, situation: _Situation, steps: int) -> None:
         """Follow one random continuation in which short timers expire before long ones, as in a simulation."""
-        rng, visited, revisits = random.Random(1), {situation}, 0
-        for _ in range(RUN_STEPS_MAX):
+        rng, visited, revisits = self._rng, {situation}, 0
+        for _ in range(steps):
             moves = self._deliveries(situation)
             if not moves or rng.random() < TIMER_CHANCE:
                 moves = self._timers(situation, only_soonest=True) or moves

@@ -9,35 +9,52 @@ visiting one, and this module makes up for each, after the search for safety vio
 * Messages may circulate for ever, so that the network is never idle; see :func:`cyclic_deliveries`.
 
 The last two are decided from the memoized transitions. Most protocols have neither kind, and need no further search.
+
+Retransmissions multiply the states of an exact search, but usually make it unnecessary; see :func:`always_retries`.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 
-from gostore.explore.model.global_state import PEEK, Rules
+from gostore.explore.model.global_state import PEEK
 from gostore.explore.model.transitions import NodeTransitions
 from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search.subsumption_search import Failure
+from gostore.explore.search.subsumption_search import Failure, Search
 
 Delivery = tuple[int, int]
 """The number of a node state, and the number of a message that arrives in it."""
 
 
-def early_messages(nodes: NodeTransitions) -> set[Delivery]:
-    """Return the deliveries that a node ignores, although the message has an effect in one of its later states."""
-    ignored: list[Delivery] = []
+def always_retries(search: Search) -> bool:
+    """Return whether timers alone lead to a reply wherever a request waits, so that no state can be a deadlock.
+
+    ``search`` must be complete. Subsumption hides no combination of node states and client state, and the messages in
+    flight do not matter, because they can be delayed until after the reply.
+    """
+    rules = search.rules
+    clients, states = rules.clients, rules.nodes.states
+    return all(
+        rules.rescue.retries(nodes, front)
+        for nodes, front in search.crash_free_keys()
+        if not clients.can_ask(front) and all(states[number].app >= 0 for number in nodes) and clients.at_end(front)
+    )
+
+
+def early_messages(search: ExactlyOnceSearch) -> frozenset[Delivery]:
+    """Return the deliveries that ``search`` has skipped, although the message has an effect in a later state."""
+    ignored = list(search.ignored())
+    if not ignored:
+        return frozenset()
     effective: dict[int, int] = defaultdict(int)
     """Maps a state to the bit set of the messages that have an effect in it or in a later state."""
     predecessors: dict[int, set[int]] = defaultdict(set)
-    for state, event, outcome in nodes.callbacks_run():
+    for state, event, outcome in search.rules.nodes.callbacks_run():
         if event.kind == "start" or (event.kind == "request" and event.what == PEEK):
             continue
         predecessors[outcome.state].add(state)
-        if event.kind == "message" and outcome.is_idle_in(state):
-            ignored.append((state, event.what))
-        elif event.kind == "message":
+        if event.kind == "message" and not outcome.is_idle_in(state):
             effective[state] |= 1 << event.what
     changed = dict.fromkeys(sorted(effective))
     while changed:
@@ -46,7 +63,7 @@ def early_messages(nodes: NodeTransitions) -> set[Delivery]:
             if effective[state] & ~effective[earlier]:
                 effective[earlier] |= effective[state]
                 changed[earlier] = None
-    return {(state, message) for state, message in ignored if effective[state] >> message & 1}
+    return frozenset((state, message) for state, message in ignored if effective[state] >> message & 1)
 
 
 def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
@@ -66,19 +83,6 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
         sent = {message for outcome in cyclic.values() for message in outcome.sent}
         cyclic = {key: outcome for key, outcome in cyclic.items() if key[0] in states and key[1] in sent}
     return {delivery for delivery, outcome in cyclic.items() if outcome.sent}
-
-
-def exact_search(rules: Rules, begun: ExactlyOnceSearch | None) -> ExactlyOnceSearch:
-    """Return the search that visits every idle state of a lossy network, which is ``begun`` if that one does.
-
-    ``rules`` must belong to a completed search.
-    """
-    early = early_messages(rules.nodes)
-    search = begun
-    if search is None or (early and search.waits is None):
-        search = ExactlyOnceSearch(rules.again("once", rules.budget._replace(crashes=0, doubles=0)), consumed=early)
-    search.stop_at_deadlock()
-    return search
 
 
 def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None:

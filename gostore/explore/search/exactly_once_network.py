@@ -6,10 +6,10 @@ searches skip as subsumed. A global state is one integer, with the mask above th
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from typing import Any, Final
 
-from gostore.explore.model.global_state import GlobalState, Step
+from gostore.explore.model.global_state import GlobalState, Step, bits
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.subsumption_search import NODE_BITS, Failure, Search, SearchMove
 
@@ -26,8 +26,8 @@ class ExactlyOnceSearch(Search):
     A message that a node ignores stays in flight, unless ``consumed`` has that pair of node state and message.
     """
 
-    def __init__(self, *args: Any, consumed: Container[tuple[int, int]] = (), **options: Any) -> None:
-        self._consumed = consumed
+    def __init__(self, *args: Any, consumed: frozenset[tuple[int, int]] = frozenset(), **options: Any) -> None:
+        self.consumed = consumed
         self._stops_at_deadlock = False
         self.waits: Failure | None = None
         """The first counterexample with an unanswered request. The search continues, as it may find a worse violation.
@@ -49,13 +49,19 @@ class ExactlyOnceSearch(Search):
         """Yield the states that the search has found."""
         return map(self._world_of, range(self.worlds))
 
+    def ignored(self) -> Iterator[tuple[int, int]]:
+        """Yield the pairs of node state and message for which the search has taken no step, as there was no effect."""
+        for number, state in self._states.items():
+            if self.rules.nodes.states[number].app >= 0:
+                yield from ((number, position - self._head) for position in bits(state.useless))
+
     def path_to(self, world: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
         key, mask = self._numbers_of(world)
         return self._path(self._worlds.index(mask << self._top + FRONT_BITS | key))
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
-        return super()._is_useless(number, message, outcome) and (number, message) not in self._consumed
+        return super()._is_useless(number, message, outcome) and (number, message) not in self.consumed
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
         width = self._top + FRONT_BITS

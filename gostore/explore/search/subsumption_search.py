@@ -14,7 +14,7 @@ so on. For equal totals, a timer and a crash come before two timers, because tha
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise, product
 from typing import Any, Final, NamedTuple
@@ -127,7 +127,7 @@ class Search:
         self._timers = (1 << budget.timers) - 1
         self._crashes = ((1 << budget.crashes) - 1) << budget.timers
         self._doubles = ((1 << budget.doubles) - 1) << budget.timers + budget.crashes
-        self._lowest = sum(bits & -bits for bits in (self._timers, self._crashes, self._doubles))
+        self._lowest = sum(part & -part for part in (self._timers, self._crashes, self._doubles))
         """The lowest bit of each budget field, which is set while any of that budget remains."""
         self._second_crash = self._crashes & (self._crashes & -self._crashes) << 1
         """The bit that is set while at least two crashes remain."""
@@ -166,6 +166,13 @@ class Search:
         """The total number of timers, crashes and duplicates used in the states that are now being expanded."""
         return next(used for level, used in self._used.values() if level == self._level)
 
+    def crash_free_keys(self) -> Iterator[tuple[tuple[int, ...], int]]:
+        """Yield each combination of node states and client state that the search has reached without a crash."""
+        crashes, shifts = self._crashes, range(0, self._top, NODE_BITS)
+        numbers = map(self._numbers_at, range(self.worlds))
+        for key in dict.fromkeys(key for key, mask in numbers if mask & crashes == crashes):
+            yield tuple(key >> shift & (1 << NODE_BITS) - 1 for shift in shifts), key >> self._top
+
     def _is_too_far(self, position: int, index: int) -> bool:
         """Return whether every counterexample through the state ``index`` would exceed the depth limit.
 
@@ -195,7 +202,7 @@ class Search:
     def _world_of(self, index: int) -> GlobalState:
         key, mask = self._numbers_at(index)
         nodes = tuple(key >> node * NODE_BITS & (1 << NODE_BITS) - 1 for node in range(self.rules.count))
-        left = Budget(*((mask & bits).bit_count() for bits in (self._timers, self._crashes, self._doubles)))
+        left = Budget(*((mask & part).bit_count() for part in (self._timers, self._crashes, self._doubles)))
         return GlobalState(nodes, key >> self._top, mask >> self._head, left)
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
@@ -632,11 +639,11 @@ def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
     usages.sort(key=lambda used: (sum(used), max(used)))
     ranks = {}
     for rank, used in enumerate(usages):
-        bits = offset = 0
+        left = offset = 0
         for most, spent in zip(budget, used, strict=True):
-            bits |= (1 << most - spent) - 1 << offset
+            left |= (1 << most - spent) - 1 << offset
             offset += most
-        ranks[bits] = rank, sum(used)
+        ranks[left] = rank, sum(used)
     return ranks
 
 
