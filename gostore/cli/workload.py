@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from gostore.cli.common import FOLDER, command, escape_control_characters, print_json, seed_option, show
+from gostore.cli.common import FOLDER, checking_command, escape_control_characters, print_json, seed_option, show
 from gostore.core.errors import BadRequest
 
 DASHES = ("\N{EN DASH}", "\N{EM DASH}")
@@ -48,7 +48,7 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
     help="The folder for the diagram, the history and the nodes' logs. [default: gostore-results/NAME]",
 )  # fmt: skip
 @click.argument("program", nargs=-1, required=True, type=click.UNPROCESSED, metavar="-- PROGRAM [ARGUMENT]...")
-@command
+@checking_command
 def test(
     name: str, nodes: int, seconds: float, rate: float, concurrency: str | None, latency: float, latency_dist: str,
     faults: str, interval: float, topology: str, consistency_model: str, key_count: int, max_txn_length: int,
@@ -58,7 +58,7 @@ def test(
     """Run a workload against a program in any language, and check its replies.
 
     The program acts as a node: it reads and prints messages as lines of JSON, as for Maelstrom. The exit status is 1 if
-    a property was violated, and 3 if the result is unknown.
+    a requirement is violated, 2 if the arguments are invalid, and 3 if the result is inconclusive.
     """
     from gostore.workloads.run import workload
 
@@ -74,13 +74,14 @@ def test(
     )  # fmt: skip
     metrics: dict[str, Any] = dict(result.figures)
     show(metrics, title=name)
+    save.mkdir(parents=True, exist_ok=True)
     result.space_time().save(save / "diagram.svg")
     result.history.save(save / "history.jsonl")
     click.echo(escape_control_characters(str(result), lines=True))
     click.echo(f"The space-time diagram, the history and the nodes' logs are in {save}.")
-    print_json({**metrics, "problems": list(result.problems)})
-    if not result:
-        sys.exit(1 if result.verdict == "invalid" else 3)
+    findings = {"problems": list(result.problems), "violated": list(result.violated)}
+    print_json({**metrics, **findings, **result.verdict_fields()})
+    sys.exit(result.exit_status)
 
 
 def _share(text: str | None) -> float | None:

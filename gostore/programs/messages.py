@@ -123,6 +123,7 @@ def decode_error_reply(body: dict[str, Any]) -> dict[str, Any]:
     The result has the keys ``text``, ``code`` and ``definite`` (true if the request certainly had no effect).
     """
     code = body.get("code")
-    name = ERRORS.get(code, "an error of its own") if isinstance(code, int) else "an error without a code"
+    code = code if type(code) is int and abs(code) < 1 << 63 else None
+    name = "an error without a code" if code is None else ERRORS.get(code, "an error of its own")
     detail = f": {short(body['text'], SHOWN)}" if body.get("text") else ""
     return {"text": f"{name} ({code}){detail}", "code": code, "definite": code in ERRORS and code not in INDEFINITE}

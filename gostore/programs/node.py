@@ -47,6 +47,9 @@ INIT_S_MAX: Final = 10.0
 process starts.
 """
 
+INIT_UNANSWERED: Final = f"has not answered init within {INIT_S_MAX:.0f} s"
+"""The text by which a node's failure says that its program missed the deadline for ``init``."""
+
 TICK_S_MIN: Final = 0.002
 """Minimum interval, in seconds, between polls of a program that uses its own timers. The program is otherwise polled
 when its earliest timer expires.
@@ -86,6 +89,7 @@ class ProgramCore(Core):
         assert program.kept is not None
         self._program = program
         self._supervisor = program.kept
+        self._supervisor.node_names.add(name)
         self._log = log
         clocks = Clock.of(clock)
         self._now = clocks.steady_s or clocks.wall_s
@@ -98,7 +102,8 @@ class ProgramCore(Core):
         self._next_id: dict[str, int] = {}
         self._first_id = (life - 1) * IDS_EACH_LIFE + 1
         self._init: Any = None
-        self._ready = False
+        self.ready = False
+        """Whether the program has replied to ``init``."""
         self._invalid_lines = 0
         self._queued_requests: list[tuple[str, dict[str, Any]]] = []
         """Client requests that are queued until the program has replied to ``init``."""
@@ -183,15 +188,15 @@ class ProgramCore(Core):
                 return
         body = {"type": kind, "msg_id": self._id_for(client), **fields}
         self._requests[client, int(body["msg_id"])] = number
-        if self._ready:
+        if self.ready:
             self._write_input(client, body)
         else:
             self._queued_requests.append((client, body))
 
     def _expire(self, name: Hashable) -> None:
         if name == _INIT:
-            problem = f"has not answered init within {INIT_S_MAX:.0f} s: does it print a whole line?"
-            raise ProgramError(f"{self._program.command[0]} {problem}")
+            advice = "does it reply with init_ok, end the line, and flush its output?"
+            raise ProgramError(f"{self._program.command[0]} {INIT_UNANSWERED}: {advice}")
         if isinstance(name, tuple):
             self._write_input("timer", {"type": "expired", "name": json.loads(name[0])})
             return
@@ -247,7 +252,7 @@ class ProgramCore(Core):
     def _perform(self, message: ProgramMessage) -> None:
         """Send a message that the program printed, or run it as a local command. Raises :class:`InvalidLine`."""
         _, to, body = message
-        if to in self.known:
+        if to in self.known or to in self._supervisor.node_names:
             self.do_later(message.sent_by(self.name))
         elif is_client(to):
             self._reply(message)
@@ -263,10 +268,10 @@ class ProgramCore(Core):
         request_id = body.get("in_reply_to")
         if type(request_id) is not int:
             raise InvalidLine("a message to a client needs in_reply_to, the msg_id of its request")
-        if client == CLIENT and request_id == self._init and not self._ready:
+        if client == CLIENT and request_id == self._init and not self.ready:
             if body.get("type") != "init_ok":
                 raise InvalidLine("expected the answer init_ok")
-            self._ready = True
+            self.ready = True
             self.do(CancelTimer(_INIT))
             early, self._queued_requests = self._queued_requests, []
             for request in early:

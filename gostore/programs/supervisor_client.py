@@ -36,6 +36,8 @@ class SupervisorClient:
         """Maps (client, msg_id) to the number of a pending request. All nodes share this table, because one node may
         reply to a request that another node forwarded.
         """
+        self.node_names: set[str] = set()
+        """The nodes that have ever run the program. A restarted node may still send to one that has left since."""
         self.goes_on = False
         """Whether a program has printed output without receiving input. Such a run is not exactly reproducible."""
         self.watched = True

@@ -1,7 +1,7 @@
 """The ``g-counter`` and ``pn-counter`` workloads: every node must eventually report the sum of all additions.
 
 Only the final reads are checked. Each must equal the sum of all acknowledged additions plus any subset of those whose
-outcome is unknown.
+outcome is unknown, and all nodes must have chosen the same sum.
 """
 
 from __future__ import annotations
@@ -24,13 +24,15 @@ class GrowOnlyCounter(Workload):
     name = "g-counter"
     title = "a counter that only grows"
     final = True
+    kinds = ("add", "read")
+    requirements = ("final-sum", "convergence")
     deltas: ClassVar[tuple[int, int]] = (0, 4)
 
     def next(self, worker: int, process: int) -> Request:
         if self.rng.random() < 0.5:
             return self._read(None)
         delta = self.rng.randint(*self.deltas)
-        return Request("add", {"delta": delta}, argument=delta, definite=False)
+        return Request("add", {"delta": delta}, argument=delta)
 
     def last(self, worker: int, process: int) -> Request:
         return self._read(LAST)
@@ -38,7 +40,7 @@ class GrowOnlyCounter(Workload):
     def _read(self, argument: str | None) -> Request:
         return Request(
             "read", {}, {"value": INTEGER}, lambda body: body["value"],
-            argument=argument, definite=False, last=argument == LAST,
+            argument=argument, idempotent=True, last=argument == LAST,
         )  # fmt: skip
 
     def judge(self, history: History) -> Judgement:
@@ -46,19 +48,23 @@ class GrowOnlyCounter(Workload):
         total = sum(operation.argument for operation in adds if operation.outcome is Outcome.OK)
         possible = {total}
         for operation in adds:
-            if operation.outcome is not Outcome.OK:
+            if operation.outcome is Outcome.INFO:
                 possible |= {value + operation.argument for value in possible}
         judgement = Judgement(figures={"sum": total, "possible_sums": len(possible)})
-        last = [operation for operation in history if operation.argument == LAST and operation.outcome is Outcome.OK]
-        for read in last:
-            if read.result not in possible:
-                few = ", ".join(map(str, sorted(possible)[:SUMS_SHOWN])) + (
-                    ", ..." if len(possible) > SUMS_SHOWN else ""
-                )
-                judgement.problems.append(f"process {read.process} read {read.result} in the end; possible: {few}")
-                judgement.time_s = judgement.time_s or read.returned_s
-        if not last:
-            judgement.unknown.append("none of the final reads succeeded")
+        reads = self.final_reads(history)
+        if reads and any(operation.known and operation.argument for operation in adds):
+            judgement.evaluate(*self.requirements)
+        shown = ", ".join(map(str, sorted(possible)[:SUMS_SHOWN])) + (", ..." if len(possible) > SUMS_SHOWN else "")
+        readers: dict[int, str] = {}
+        for node, read in reads:
+            if read.result in possible:
+                readers.setdefault(read.result, node)
+            else:
+                text = f"{node} read {read.result} in the end; possible: {shown}"
+                judgement.violate("final-sum", text, read.returned_s)
+        if len(readers) > 1:
+            sums = ", ".join(f"{node} read {value}" for value, node in readers.items())
+            judgement.violate("convergence", f"the nodes disagree in the end: {sums}")
         return judgement
 
 

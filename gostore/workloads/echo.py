@@ -5,15 +5,18 @@ from __future__ import annotations
 from gostore.check.history import History, Outcome
 from gostore.check.models import freeze
 from gostore.protocol.values import short
+from gostore.workloads.common_requirements import AVAILABILITY
 from gostore.workloads.requests import ANY, Request
 from gostore.workloads.workload import Judgement, Workload
 
 
 class Echo(Workload):
-    """The ``echo`` workload: each reply must contain the text of its request."""
+    """The ``echo`` workload: a running node must answer every request, with the text of that request."""
 
     name = "echo"
     title = "send back what a client sends"
+    kinds = ("echo",)
+    requirements = ("same-payload", AVAILABILITY)
 
     def next(self, worker: int, process: int) -> Request:
         text = f"Please echo {self.rng.randrange(128)}"
@@ -22,12 +25,15 @@ class Echo(Workload):
     def judge(self, history: History) -> Judgement:
         judgement = Judgement()
         for operation in history:
-            if operation.outcome is not Outcome.OK:
-                judgement.problems.append(f"{operation.argument!r} was not answered: {operation.error}")
-            elif operation.result != operation.argument:
-                judgement.problems.append(f"{operation.argument!r} came back as {short(operation.result)!r}")
-            if judgement.problems and judgement.time_s is None:
-                judgement.time_s = operation.returned_s
+            exchange = self.exchanges.get(operation.id)
+            if operation.known:
+                judgement.evaluate(*self.requirements)
+                if operation.result != operation.argument:
+                    text = f"{operation.argument!r} came back as {short(operation.result)!r}"
+                    judgement.violate("same-payload", text, operation.returned_s)
+            elif exchange is not None and not exchange.excused and not exchange.malformed:
+                text = f"{operation.argument!r} was not answered: {operation.error}"
+                judgement.violate(AVAILABILITY, text, operation.returned_s)
         return judgement
 
 
@@ -37,19 +43,23 @@ class UniqueIds(Workload):
     name = "unique-ids"
     title = "generate identifiers that are globally unique"
     new_client = False
+    kinds = ("generate",)
+    requirements = ("unique-ids",)
 
     def next(self, worker: int, process: int) -> Request:
         return Request("generate", {}, {"id": ANY}, lambda body: body["id"])
 
     def judge(self, history: History) -> Judgement:
         judgement = Judgement()
-        seen: dict[object, int] = {}
+        seen: set[object] = set()
         for operation in history:
             if operation.outcome is Outcome.OK:
                 identifier = freeze(operation.result)
                 if identifier in seen:
-                    judgement.problems.append(f"the id {short(operation.result)!r} was generated twice")
-                    judgement.time_s = judgement.time_s or operation.returned_s
-                seen[identifier] = 1
+                    text = f"the id {short(operation.result)!r} was generated twice"
+                    judgement.violate("unique-ids", text, operation.returned_s)
+                seen.add(identifier)
+        if len(seen) > 1:
+            judgement.evaluate("unique-ids")
         judgement.figures = {"ids": len(seen), "duplicates": len(judgement.problems)}
         return judgement

@@ -48,6 +48,8 @@ class Request:
     definite: bool = True
     last: bool = False
     """Whether this is a final read after whose success the client stops."""
+    answer_codes: tuple[int, ...] = ()
+    """The error codes that are regular answers to this request, such as "key does not exist" to a read."""
 
     def wrong(self, body: Any) -> str:
         """Return a description of how a reply's body violates the schema, or an empty string if it is valid."""

@@ -7,82 +7,51 @@ unknown outcome, the worker continues as a new logical process, because the old 
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from gostore.check.api import MultilineText
-from gostore.check.history import History, Outcome
+from gostore.check.history import History, Operation, Outcome
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
+from gostore.core.user_arguments import from_numpy_scalar
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, outcome_of
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
 from gostore.programs.messages import SERVICES
-from gostore.programs.node import WRONG
-from gostore.programs.process import SILENCE_MS
 from gostore.programs.program import Program, program
 from gostore.sim import simulate
 from gostore.sim.errors import SimulationError
 from gostore.sim.links import Link
 from gostore.workloads import workload_named
+from gostore.workloads.common_requirements import (
+    COMMON_REQUIREMENTS,
+    INIT,
+    MESSAGE_FORMAT,
+    REPLY_FORMAT,
+    coverage_gaps,
+    judge_availability,
+    judge_processes,
+)
 from gostore.workloads.network import network
+from gostore.workloads.node_monitor import NodeMonitor
 from gostore.workloads.requests import Request
+from gostore.workloads.result import VERDICTS, Result
 from gostore.workloads.topology import TOPOLOGIES
-from gostore.workloads.workload import Judgement, Workload
+from gostore.workloads.workload import Exchange, Judgement, Workload
 
 TIMEOUT_S: Final = 5.0
 SETUP_TIMEOUT_S: Final = 10.0
 SETTLE_S: Final = 10.0
 """The time, in seconds, between healing the faults and starting the final reads."""
 LAST_READS_S: Final = 10.0
+"""The time, in seconds, for which a client repeats a final read that makes no progress."""
 LAST_PAUSE_S: Final = 0.1
-SHOWN_MAX: Final = 10
-"""The maximum number of problems that a printed result lists."""
-UNWATCHED: Final = (
-    f"This system does not show when the program is idle, so it counted as idle after {SILENCE_MS} ms without output. "
-    "The run took longer, and may not be reproducible"
-)
-
-
-@dataclass(frozen=True, slots=True, repr=False)
-class Result:
-    """The result of a workload run. It is true if ``verdict`` is ``valid`` rather than ``invalid`` or ``unknown``.
-
-    ``problems`` describes each violation, ``figures`` holds statistics for reports, and ``cluster`` is the simulated
-    cluster with its events.
-    """
-
-    verdict: str
-    workload: str
-    problems: tuple[str, ...]
-    figures: Mapping[str, Any]
-    history: History
-    cluster: Any
-    time_s: float | None = None
-
-    def __bool__(self) -> bool:
-        return self.verdict == "valid"
-
-    def __str__(self) -> str:
-        more = len(self.problems) - SHOWN_MAX
-        lines = [f"{self.workload}: {self.verdict}", *self.problems[:SHOWN_MAX]]
-        lines += [f"and {more} more"] if more > 0 else []
-        return MultilineText("\n  ".join(lines + ([] if self.figures["watched"] else [UNWATCHED])))
-
-    __repr__ = __str__
-
-    def space_time(self, **options: Any) -> Any:
-        """Return the space-time diagram of the run, up to the first violation if there was one."""
-        options.setdefault("nodes", [*self.cluster.nodes, *self._services()])
-        if self.time_s is not None:
-            options.setdefault("until_s", self.time_s)
-        return self.cluster.space_time(**options)
-
-    def _services(self) -> list[str]:
-        """Return the names of the built-in services that the nodes have used."""
-        return list(
-            dict.fromkeys(event.node for event in self.cluster.events.of_kind("recv") if event.node in SERVICES)
-        )
+LAST_REQUESTS_MAX: Final = 1_000
+"""The most requests of one final read, beyond one for each operation of the load. A longer read counts as missing."""
+KEY_COUNT_MAX: Final = 1_000
+"""The most keys of a transaction workload. Each key is used twice as often as the previous one."""
 
 
 @dataclass(slots=True)
@@ -97,6 +66,8 @@ class WorkloadClient:
     process: int
     client: int
     free: bool = True
+    answered: bool = False
+    """Whether its latest request succeeded."""
 
 
 @dataclass(slots=True)
@@ -146,18 +117,27 @@ def workload(
     directory for the nodes' stderr. See ``docs/languages.md``.
 
     ``availability`` is the minimum fraction of requests that must succeed. ``twice`` repeats the run with the same
-    seed; ``figures["repeats"]`` then says whether both runs were identical.
+    seed; ``figures["repeats"]`` then says whether both runs were identical, and the result is that of the worse run.
+
+    The result is inconclusive if a kind of request never succeeded, a node's final read is missing, the checker or the
+    simulation was cut off, or a program died of an error.
 
     Raises :class:`BadRequest` or :class:`~gostore.core.errors.ConfigError` for invalid arguments.
     """
     kind = workload_named(name)
     if topology not in TOPOLOGIES:
         raise BadRequest(f"topology = {topology!r}: choose one of {', '.join(TOPOLOGIES)}")
-    for what, value in (("seconds", seconds), ("interval_s", interval_s)):
-        if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
-            raise BadRequest(f"{what} = {value!r}: expected a number above 0")
-    if isinstance(rate, bool) or not isinstance(rate, int | float) or rate < 0:
+    _check_numbers(
+        positive={"seconds": seconds, "interval_s": interval_s},
+        counts={"nodes": nodes, "key_count": key_count, "max_txn_length": max_txn_length,
+                "max_writes_per_key": max_writes_per_key},
+    )  # fmt: skip
+    if not _is_number(rate) or rate < 0:
         raise BadRequest(f"rate = {rate!r}: expected requests per second, 0 or more")
+    if key_count > KEY_COUNT_MAX:
+        raise BadRequest(f"key_count = {key_count}: allowed are 1 to {KEY_COUNT_MAX}")
+    if availability is not None and not (_is_number(availability) and 0 <= availability <= 1):
+        raise BadRequest(f"availability = {availability!r}: expected a fraction from 0 to 1")
     workers = kind.clients * nodes if concurrency is None else concurrency
     if type(workers) is not int or workers < 1:
         raise BadRequest(f"concurrency = {concurrency!r}: expected a number of clients, 1 or more")
@@ -177,9 +157,24 @@ def workload(
 
     result = once()
     if twice:
-        same = once().figures["trace_sha256"] == result.figures["trace_sha256"]
+        runs = (result, once())
+        same = runs[0].figures["trace_sha256"] == runs[1].figures["trace_sha256"]
+        result = max(runs, key=lambda run: (HOLDS, INCONCLUSIVE, VIOLATED).index(run.outcome))
         result = replace(result, figures={**result.figures, "repeats": same})
     return result
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool) and math.isfinite(value)
+
+
+def _check_numbers(positive: Mapping[str, Any], counts: Mapping[str, Any]) -> None:
+    for name, value in positive.items():
+        if not _is_number(value) or value <= 0:
+            raise BadRequest(f"{name} = {value!r}: expected a number above 0")
+    for name, value in counts.items():
+        if type(from_numpy_scalar(value)) is not int or value < 1:
+            raise BadRequest(f"{name} = {value!r}: expected a whole number, 1 or more")
 
 
 def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
@@ -191,7 +186,10 @@ def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
     try:
         cluster.start_sync()
         cluster.run(run.main())
-    except (GoStoreError, SimulationError) as error:
+    except* (GoStoreError, SimulationError) as errors:
+        error: BaseException = errors
+        while isinstance(error, BaseExceptionGroup):
+            error = error.exceptions[0]
         broken = str(error)
     finally:
         if cluster.drivers():  # it has started
@@ -211,48 +209,79 @@ class WorkloadRun:
         self._rng = random.Random(rng.getrandbits(64))
         self._faults = AlternatingFaults(cluster, plan.faults, plan.interval_s, random.Random(rng.getrandbits(64)))
         self._workload = kind(names, random.Random(rng.getrandbits(64)), plan.options)
+        self._monitor = NodeMonitor(cluster)
         self.history = History(kind.model, now=lambda: cluster.sim.now)
         self.history.run, self.history.seed = cluster, cluster.seed
+        # A node that has no client during the load still needs one for its final read.
+        self._clients = max(plan.workers, len(names)) if kind.final else plan.workers
         self._workers = [
-            WorkloadClient(number, names[number % len(names)], number, number + 1) for number in range(plan.workers)
+            WorkloadClient(number, names[number % len(names)], number, number + 1) for number in range(self._clients)
         ]
-        self._clients = plan.workers
-        self._wrong: list[tuple[float, str]] = []
+        self._findings = Judgement()
+        """The findings about the requirements that are evaluated during the run."""
         self._free = asyncio.Event()
-        self._lives: dict[str, int] = {}
+        self._setups: dict[str, tuple[int, asyncio.Task[None]]] = {}
+        """Maps each node to the latest incarnation that got a setup request, and to the task that sends it."""
 
     async def main(self) -> None:
         """Set up the nodes, generate the load while injecting faults, and then perform the final reads."""
-        await self._set_up()
+        if not await self._prepare_nodes():
+            return
         async with asyncio.TaskGroup() as group:
             group.create_task(self._faults.run(self._plan.seconds))
             group.create_task(self._load(group))
+        await self._prepare_nodes()  # Healing the faults may have restarted nodes.
         if self._workload.final:
             await self._cluster.sleep(SETTLE_S)
+            requests_max = len(self.history) + LAST_REQUESTS_MAX
             async with asyncio.TaskGroup() as group:
                 for worker in self._workers:
-                    group.create_task(self._read_last(worker))
+                    group.create_task(self._read_last(worker, requests_max))
 
-    async def _set_up(self) -> None:
+    # setting up nodes
+
+    async def _prepare_nodes(self) -> bool:
+        """Wait until the running nodes have answered ``init`` and the setup request. Return whether any node serves."""
+        await self._monitor.wait_initialized()
+        async with asyncio.TaskGroup() as group:
+            self._start_setups(group)
+        serving = any(map(self._monitor.is_serving, self._cluster.nodes))
+        if serving:
+            self._findings.evaluate(INIT, MESSAGE_FORMAT)
+        return serving
+
+    def _start_setups(self, group: asyncio.TaskGroup) -> None:
         """Send the workload's setup request to each running node that has not had it in its current incarnation."""
-        for node in self._cluster.nodes:
+        for node in filter(self._monitor.is_running, self._cluster.nodes):
             incarnation = self._cluster.sim.node(node).incarnation
-            request = self._workload.setup(node)
-            if request is None or self._lives.get(node) == incarnation or not self._cluster.life_of(node).answers:
+            if node in self._setups and self._setups[node][0] == incarnation:
                 continue
-            self._lives[node] = incarnation
-            try:
-                body = await self._cluster.ask(node, request.kind, dict(request.fields), timeout_s=SETUP_TIMEOUT_S)
-                self._judge_reply(node, request.wrong(body))
-            except GoStoreError as error:
-                self._wrong.append((self._cluster.sim.now, f"{node} has not accepted {request.kind}: {error.message}"))
+            if (request := self._workload.setup(node)) is not None:
+                self._setups[node] = incarnation, group.create_task(self._set_up(node, request))
+
+    async def _set_up(self, node: str, request: Request) -> None:
+        was_interrupted = self._monitor.watch(node)
+        try:
+            body = await self._cluster.ask(node, request.kind, dict(request.fields), timeout_s=SETUP_TIMEOUT_S)
+        except GoStoreError as error:
+            if isinstance(error, RequestFailed) or not was_interrupted():
+                text = f"{node} has not accepted {request.kind}: {error.message}"
+                self._findings.violate(request.kind, text, self._cluster.sim.now)
+            elif self._setups[node][1] is asyncio.current_task():
+                del self._setups[node]  # The request is repeated once the node runs again.
+        else:
+            self._findings.evaluate(request.kind)
+            self._judge_reply(node, request, body)
+
+    # the clients
 
     async def _load(self, group: asyncio.TaskGroup) -> None:
         loop = asyncio.get_running_loop()
         end_s = loop.time() + self._plan.seconds
+        workers = self._workers[: self._plan.workers]
         while self._plan.rate:
-            await asyncio.sleep(self._rng.uniform(0, 2 / self._plan.rate))
-            while not (free := [worker for worker in self._workers if worker.free]):
+            await asyncio.sleep(min(self._rng.uniform(0, 2 / self._plan.rate), self._plan.seconds))
+            while not (free := [worker for worker in workers if worker.free]):
                 self._free.clear()
                 await self._free.wait()
             if loop.time() >= end_s:
@@ -261,50 +290,83 @@ class WorkloadRun:
             request = self._workload.next(worker.number, worker.process)
             if request is not None:
                 worker.free = False
-                group.create_task(self._serve(worker, request))
+                group.create_task(self._serve_in_load(group, worker, request))
 
-    async def _read_last(self, worker: WorkloadClient) -> None:
-        end_s = asyncio.get_running_loop().time() + LAST_READS_S
-        while (request := self._workload.last(worker.number, worker.process)) is not None:
-            if await self._serve(worker, request) and request.last:
-                return
-            if asyncio.get_running_loop().time() >= end_s:
-                return
-            await asyncio.sleep(LAST_PAUSE_S)
+    async def _serve_in_load(self, group: asyncio.TaskGroup, worker: WorkloadClient, request: Request) -> None:
+        self._start_setups(group)
+        if worker.node in self._setups:
+            await self._setups[worker.node][1]
+        await self._serve(worker, request, final=False)
+        worker.free = True
+        self._free.set()
 
-    async def _serve(self, worker: WorkloadClient, request: Request) -> bool:
-        """Send one request of a client and record it. Returns whether it succeeded."""
-        await self._set_up()
-        history = self.history
-        operation = history.invoke(worker.process, request.kind, request.key, request.argument)
+    async def _read_last(self, worker: WorkloadClient, requests_max: int) -> None:
+        """Perform the final read of one client. It is complete unless its last request fails or it is cut off."""
+        loop = asyncio.get_running_loop()
+        previous: Request | None = None
+        end_s = 0.0
+        for _ in range(requests_max):
+            request = self._workload.last(worker.number, worker.process)
+            if request is None:
+                break
+            if previous is None or (request.kind, request.fields) != (previous.kind, previous.fields):
+                end_s = loop.time() + LAST_READS_S
+            elif loop.time() < end_s:
+                await asyncio.sleep(LAST_PAUSE_S)
+            elif worker.answered:
+                break  # The node answers, but has nothing more to show.
+            else:
+                return
+            previous = request
+            await self._serve(worker, request, final=True)
+            if worker.answered and request.last:
+                break
+        else:
+            return
+        self._workload.read_nodes.add(worker.node)
+
+    async def _serve(self, worker: WorkloadClient, request: Request, *, final: bool) -> None:
+        """Send one request of a client, and record it."""
+        operation = self.history.invoke(worker.process, request.kind, request.key, request.argument)
+        exchange = Exchange(worker.node, final)
+        was_interrupted = self._monitor.watch(worker.node)
         client = f"c{worker.client}"
         try:
             body = await self._cluster.ask(
                 worker.node, request.kind, dict(request.fields), client, timeout_s=self._plan.timeout_s, client=client
             )
-            wrong = request.wrong(body)
-            self._judge_reply(worker.node, wrong)
-            if wrong:
-                history.info(operation, wrong)
-            else:
-                result = request.result(body)
-                history.ok(operation, result)
-                self._workload.done(request, worker.number, result)
         except (RequestFailed, Timeout, Unavailable) as error:
-            failed = request.idempotent or (error.definite and request.definite)
-            (history.fail if failed else history.info)(operation, error.message.splitlines()[0])
+            self._record_error(operation, exchange, request, error)
+        else:
+            if wrong := self._judge_reply(worker.node, request, body):
+                exchange.malformed = True
+                self.history.info(operation, wrong)
+            else:
+                exchange.served = True
+                self.history.ok(operation, request.result(body))
+                self._workload.done(request, worker.number, operation.result)
+        exchange.excused = exchange.code is None and was_interrupted()
+        self._workload.exchanges[operation.id] = exchange
+        worker.answered = operation.known
         if operation.outcome is Outcome.INFO:
-            worker.process += self._plan.workers
+            worker.process += len(self._workers)
             if self._workload.new_client:
                 self._clients += 1
                 worker.client = self._clients
-        worker.free = True
-        self._free.set()
-        return operation.outcome is Outcome.OK
 
-    def _judge_reply(self, node: str, wrong: str) -> None:
-        if wrong:
-            self._wrong.append((self._cluster.sim.now, f"{node}: {wrong}"))
+    def _record_error(self, operation: Operation, exchange: Exchange, request: Request, error: GoStoreError) -> None:
+        if isinstance(error, RequestFailed):
+            exchange.code = error.details["reason"]["code"]
+            exchange.served = exchange.code in request.answer_codes
+        failed = request.idempotent or (error.definite and request.definite)
+        (self.history.fail if failed else self.history.info)(operation, error.message.splitlines()[0])
+
+    def _judge_reply(self, node: str, request: Request, body: Any) -> str:
+        """Check a reply against its schema. Return the description of the violation, or an empty string."""
+        self._findings.evaluate(REPLY_FORMAT)
+        if wrong := request.wrong(body):
+            self._findings.violate(REPLY_FORMAT, f"{node}: {wrong}", self._cluster.sim.now)
+        return wrong
 
     # the verdict
 
@@ -313,46 +375,52 @@ class WorkloadRun:
 
         ``broken`` says why the run ended early, if it did. ``totals`` holds the counters summed over all nodes.
         """
-        cluster = self._cluster
-        problems = [(failure.time_s, str(failure)) for failure in cluster.failures]
-        if broken and not problems:
-            problems.append((cluster.sim.now, broken))
-        notes = [event for event in cluster.events.of_kind("note") if event.data["text"].startswith(WRONG)]
-        problems += [(note.time_s, f"{note.node} printed a {note.data['text']}") for note in notes]
-        problems += self._wrong
-        outcomes = Counter((operation.kind, operation.outcome) for operation in self.history)
-        judged = self._workload.judge(self.history) if len(self.history) else Judgement(unknown=["no request was made"])
-        for kind in dict.fromkeys(kind for kind, _ in outcomes):
-            if not outcomes[kind, Outcome.OK]:
-                judged.problems.append(f"no {kind} has succeeded; let it run longer, or look at the errors")
-        least = self._plan.options["availability"]
-        share = sum(o.outcome is Outcome.OK for o in self.history) / max(1, len(self.history))
-        if least is not None and share < least:
-            judged.problems.append(f"{share:.1%} of the requests have succeeded, fewer than {least:.1%}")
-        texts = list(dict.fromkeys(text for _, text in sorted(problems))) + judged.problems
-        verdict = "invalid" if texts else "unknown" if judged.unknown else "valid"
-        times = [time_s for time_s, _ in problems] + ([judged.time_s] if judged.time_s is not None else [])
-        operations = len(self.history)
+        cluster, workload, plan = self._cluster, self._workload, self._plan
+        judgement = Judgement()
+        judge_processes(judgement, cluster.failures, self._monitor.invalid_lines)
+        if broken and broken not in judgement.unknown:
+            judgement.unknown.append(f"the run was cut off: {broken}")
+        judgement.include(self._findings)
+        own = workload.judge(self.history) if len(self.history) else Judgement()
+        judgement.include(own)
+        gaps = coverage_gaps(workload, self.history, judgement.evaluated)
+        if plan.options["availability"] is not None:
+            judge_availability(judgement, workload, plan.options["availability"])
+        outcome = outcome_of(judgement.problems, "".join(judgement.unknown + gaps))
+        problems = tuple(dict.fromkeys(judgement.problems + judgement.unknown + ([] if judgement.problems else gaps)))
+        figures = self._figures(VERDICTS[outcome], totals, own.figures)
+        bounds = {
+            "nodes": len(workload.nodes), "clients": plan.workers, "seconds": plan.seconds, "rate": plan.rate,
+            "faults": list(plan.faults), "seed": cluster.seed,
+        }  # fmt: skip
+        seen = {name: figures[name] for name in ("operations", "ok", "faults")}
+        seen |= {"final_reads": len(workload.read_nodes)} if workload.final else {}
+        names = dict.fromkeys([*COMMON_REQUIREMENTS, *workload.requirements, *judgement.evaluated])
+        evaluated = tuple(name for name in names if name in judgement.evaluated)
+        return Result(
+            VERDICTS[outcome], workload.name, problems, figures, own.history or self.history, cluster, judgement.time_s,
+            CheckCoverage(evaluated, bounds, seen), tuple(judgement.violated),
+        )  # fmt: skip
+
+    def _figures(self, verdict: str, totals: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
+        cluster, operations = self._cluster, len(self.history)
+        outcomes = Counter(operation.outcome for operation in self.history)
         programs = [cluster.programs()[name].kept for name in cluster.nodes]
         sent = int(totals.get("sent", 0))
-        figures = {
+        return {
             "workload": self._workload.name,
             "verdict": verdict,
             "seed": cluster.seed,
             "nodes": len(cluster.nodes),
             "virtual_s": round(cluster.sim.now, 3),
             "operations": operations,
-            **{outcome.value: sum(count for (_, o), count in outcomes.items() if o is outcome) for outcome in Outcome},
+            **{outcome.value: outcomes[outcome] for outcome in Outcome},
             "faults": self._faults.done,
             "messages": sent,
             "messages_per_operation": round(sent / operations, 2) if operations else 0.0,
-            **judged.figures,
+            **own,
             "watched": all(kept.watched for kept in programs),
             # A program that acts without input runs on the machine's clock, so its runs are not reproducible.
             "repeats": all(kept.watched and not kept.goes_on for kept in programs),
             "trace_sha256": cluster.sim.trace.sha256,
         }
-        return Result(
-            verdict, self._workload.name, tuple(texts or judged.unknown), figures, judged.history or self.history,
-            cluster, min(times) if times else None,
-        )  # fmt: skip

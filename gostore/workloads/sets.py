@@ -1,8 +1,8 @@
 """The ``broadcast`` and ``g-set`` workloads: every added value must eventually be read on every node.
 
-A value is *known* once it is acknowledged or a read returns it. It is *lost* if the latest read that lacks it began
-after it was known, and after every read that returned it. Stale reads are allowed. Staleness is measured as the time
-from when a value is known until every later read returns it.
+A value is *known* once it is acknowledged or a read returns it. It is *lost* if the final read of any node lacks it.
+Earlier reads may be stale. Staleness is measured as the time from when a value is known until every later read returns
+it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.models import freeze
+from gostore.check.models import FrozenValue, freeze, show_value, thaw
 from gostore.workloads.requests import ARRAY, Request
 from gostore.workloads.topology import TOPOLOGIES
 from gostore.workloads.workload import Judgement, Workload
@@ -26,6 +26,7 @@ class Sets(Workload):
     """The base class of the set workloads: half of the requests add the next number, and the others read the set."""
 
     final = True
+    requirements: tuple[str, ...] = ("no-lost-values", "agreement", "no-invented-values", "no-failed-values")
     add: str
     value: str
     values: str
@@ -39,19 +40,17 @@ class Sets(Workload):
             return self._read(last=False)
         value = self._added
         self._added += 1
-        return Request(self.add, {self.value: value}, argument=value, definite=self.name == "broadcast")
+        return Request(self.add, {self.value: value}, argument=value)
 
     def _read(self, *, last: bool) -> Request:
-        return Request(
-            "read", {}, {self.values: ARRAY}, lambda body: body[self.values] or [],
-            idempotent=self.name == "broadcast", definite=self.name == "broadcast", last=last,
-        )  # fmt: skip
+        reply = {self.values: ARRAY}
+        return Request("read", {}, reply, lambda body: body[self.values] or [], idempotent=True, last=last)
 
     def last(self, worker: int, process: int) -> Request:
         return self._read(last=True)
 
     def judge(self, history: History) -> Judgement:
-        return judge_set(history, self.add)
+        return judge_set(history, self.add, self.final_reads(history))
 
 
 class Broadcast(Sets):
@@ -60,9 +59,12 @@ class Broadcast(Sets):
     name = "broadcast"
     title = "spread every message to all nodes"
     add, value, values = "broadcast", "message", "messages"
+    kinds = ("broadcast", "read")
+    requirements = ("topology", *Sets.requirements)
 
     def setup(self, node: str) -> Request:
-        topology = TOPOLOGIES[self.options["topology"]](self.nodes)
+        nodes = self.nodes if node in self.nodes else [*self.nodes, node]
+        topology = TOPOLOGIES[self.options["topology"]](nodes)
         return Request("topology", {"topology": topology})
 
 
@@ -72,70 +74,97 @@ class GrowOnlySet(Sets):
     name = "g-set"
     title = "a set that only grows"
     add, value, values = "add", "element", "value"
+    kinds = ("add", "read")
 
 
-def judge_set(history: History, add: str) -> Judgement:
-    """Check a set history for lost and never-added values, and measure staleness.
+def judge_set(history: History, add: str, final: Sequence[tuple[str, Operation]] | None = None) -> Judgement:
+    """Check a set history for lost, invented and failed values, and measure staleness.
 
-    ``add`` is the kind of the additions.
+    ``add`` is the kind of the additions. ``final`` holds (node, operation) for each final read. By default, a process's
+    last read is final if it began after all additions had ended.
     """
-    added = {freeze(operation.argument): operation for operation in history if operation.kind == add}
-    known = {value: _moment(operation) for value, operation in added.items() if operation.known}
-    reads = [operation for operation in history if operation.kind == "read" and operation.outcome is Outcome.OK]
-    reads.sort(key=lambda operation: operation.returned or 0)
-    strange: dict[Any, Operation] = {}
-    read_values: list[tuple[Operation, frozenset[Any]]] = []
-    repeated = 0
-    for read in reads:
-        values = frozenset(map(freeze, read.result))
-        repeated += len(values) < len(read.result)
-        read_values.append((read, values))
-        for value in values - known.keys():
-            known[value] = _moment(read)
-            if value not in added:
-                strange[value] = read
-    present: dict[Any, Operation] = {}
-    absent: dict[Any, Operation] = {}
-    unseen, unmissed = set(known), set(known)
-    for read, values in sorted(
-        read_values, key=lambda one: -one[0].invoked
-    ):  # the latest read with and without each value
-        with_it, without_it = unseen & values, unmissed - values
-        present |= dict.fromkeys(with_it, read)
-        absent |= dict.fromkeys(without_it, read)
-        unseen -= with_it
-        unmissed -= without_it
-    lost, stable = [], []
-    for value, (position, time_s) in known.items():
-        last, without = present.get(value), absent.get(value)
-        if last is not None and (without is None or without.invoked < last.invoked):
-            stable.append(max(0.0, (without.invoked_s or 0.0) - time_s) if without is not None else 0.0)
-        elif without is not None and without.invoked > position:
-            lost.append((value, without))
-    judgement = Judgement()
-    if lost:
-        gone, first = [value for value, _ in lost], min((read for _, read in lost), key=lambda read: read.invoked)
-        shown = ", ".join(str(value) for value in gone[:SHOWN_MAX]) + (", ..." if len(gone) > SHOWN_MAX else "")
-        judgement.problems.append(
-            f"{len(gone)} of {len(known)} values are lost: {shown}; process {first.process} reads without them"
-        )
-        judgement.time_s = first.returned_s
-    for value, read in list(strange.items())[:SHOWN_MAX]:
-        judgement.problems.append(f"process {read.process} read {value!r}, which no client has added")
-    if not stable and not judgement.problems:
-        judgement.unknown.append("no value was read by every client in the end; let it run longer")
-    stable.sort()
-    latencies = {
-        f"{q:g}": round(1000 * stable[min(len(stable) - 1, math.floor(q * len(stable)))]) for q in QUANTILES if stable
-    }
-    judgement.figures = {
-        "lost": len(lost),
-        "stable": len(stable),
-        "stable_latencies_ms": latencies,
-        "reads_with_repeats": repeated,
-    }
-    return judgement
+    checker = _SetChecker(history, add)
+    return checker.judge(checker.last_reads() if final is None else final)
 
 
-def _moment(operation: Operation) -> tuple[int, float]:
-    return operation.returned or 0, operation.returned_s or 0.0
+class _SetChecker:
+    """Checks one history of a set workload."""
+
+    def __init__(self, history: History, add: str) -> None:
+        self._judgement = Judgement()
+        self._adds = {freeze(operation.argument): operation for operation in history if operation.kind == add}
+        self._reads = [operation for operation in history if operation.kind == "read" and operation.known]
+        self._values = {read.id: frozenset(map(freeze, read.result)) for read in self._reads}
+        self._known_s = {value: add.returned_s or 0.0 for value, add in self._adds.items() if add.known}
+        """The time at which each value that a client added became known."""
+
+    def last_reads(self) -> list[tuple[str, Operation]]:
+        """Return the last read of each process that has read after all additions had ended."""
+        end = max((add.returned or add.invoked for add in self._adds.values()), default=-1)
+        return list({f"process {read.process}": read for read in self._reads if read.invoked > end}.items())
+
+    def judge(self, final: Sequence[tuple[str, Operation]]) -> Judgement:
+        judgement = self._judgement
+        self._judge_origins()
+        lost = self._judge_final_reads(final)
+        if self._reads:
+            judgement.evaluate("no-invented-values", "no-failed-values")
+        if final and any(add.known for add in self._adds.values()):
+            judgement.evaluate("no-lost-values", "agreement")
+        else:
+            judgement.unknown.append("no final read followed an acknowledged value")
+        delays_s = sorted(self._stable_delays_s(lost)) if final else []
+        last = len(delays_s) - 1
+        judgement.figures = {
+            "lost": len(lost),
+            "stable": len(delays_s),
+            "stable_latencies_ms": {
+                f"{q:g}": round(1000 * delays_s[min(last, math.floor(q * len(delays_s)))])
+                for q in QUANTILES
+                if delays_s
+            },
+            "reads_with_repeats": sum(len(self._values[read.id]) < len(read.result) for read in self._reads),
+        }
+        return judgement
+
+    def _judge_origins(self) -> None:
+        """Check the first read of each value against its addition, and record when the value became known."""
+        seen: set[FrozenValue] = set()
+        for read in sorted(self._reads, key=lambda operation: operation.returned or 0):
+            for value in sorted(self._values[read.id] - seen, key=repr):
+                add, time_s = self._adds.get(value), read.returned_s or 0.0
+                text = f"process {read.process} read {show_value(thaw(value))}"
+                if add is None or add.invoked > (read.returned or 0):
+                    self._judgement.violate("no-invented-values", f"{text}, which no client had added", time_s)
+                elif add.outcome is Outcome.FAIL:
+                    self._judgement.violate("no-failed-values", f"{text}, but adding it failed: {add.error}", time_s)
+                else:
+                    self._known_s[value] = min(time_s, self._known_s.get(value, time_s))
+            seen |= self._values[read.id]
+
+    def _judge_final_reads(self, final: Sequence[tuple[str, Operation]]) -> set[FrozenValue]:
+        """Check that every final read has every known value, and return the values that at least one of them lacks."""
+        acknowledged = [value for value in self._known_s if self._adds[value].known]
+        only_read = [value for value in self._known_s if not self._adds[value].known]
+        lost: set[FrozenValue] = set()
+        for requirement, values, what in (
+            ("no-lost-values", acknowledged, "acknowledged values are lost"),
+            ("agreement", only_read, "unacknowledged values that a read returned are lost"),
+        ):
+            for node, read in final:
+                if missing := [value for value in values if value not in self._values[read.id]]:
+                    lost.update(missing)
+                    shown = ", ".join(map(str, missing[:SHOWN_MAX])) + (", ..." if len(missing) > SHOWN_MAX else "")
+                    text = f"{len(missing)} of {len(values)} {what}: the final read of {node} lacks {shown}"
+                    self._judgement.violate(requirement, text, read.returned_s)
+        return lost
+
+    def _stable_delays_s(self, lost: set[FrozenValue]) -> list[float]:
+        """Return, for each value that is not lost, the seconds from when it was known to the last read without it."""
+        stable = [value for value in self._known_s if value not in lost]
+        missed_s: dict[FrozenValue, float] = {}
+        never_missed = set(stable)
+        for read in reversed(self._reads):
+            missed_s |= dict.fromkeys(never_missed - self._values[read.id], read.invoked_s or 0.0)
+            never_missed &= self._values[read.id]
+        return [max(0.0, missed_s.get(value, 0.0) - self._known_s[value]) for value in stable]

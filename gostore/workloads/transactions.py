@@ -11,11 +11,11 @@ from typing import Any, ClassVar, Final
 
 from gostore.check.history import History
 from gostore.check.io.history_lines import HistoryLine, HistoryReadOptions
-from gostore.check.io.list_append import REGISTERS, transactions_history
+from gostore.check.io.list_append import transactions_history
 from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, check_serializable, cycles
 from gostore.check.txn.reads_from import find_reads_from, known_order, txn_of
-from gostore.check.txn.register_checker import check_registers
+from gostore.check.txn.register_checker import NO_ORDER, check_registers
 from gostore.core.errors import BadRequest
 from gostore.workloads.requests import Kind, Request
 from gostore.workloads.workload import Judgement, Workload
@@ -28,8 +28,21 @@ ALWAYS: Final = ("duplicate version", "duplicate elements", "incompatible order"
 """The anomalies that every consistency model forbids."""
 COMMITTED: Final = (*ALWAYS, "G1a", "G1b", "G1c")
 
-SEARCHED_MAX: Final = 2_000
-"""The most register transactions for which a serial order is searched. Longer runs use only what their reads imply."""
+SEARCHED_MAX: Final = 100_000
+"""The most register transactions for which a serial order is searched. A longer run is at best inconclusive."""
+
+_REQUIREMENTS: Final = {
+    "no-garbage-reads": Anomaly("garbage read", (), ""),
+    "no-duplicate-elements": Anomaly("duplicate elements", (), ""),
+    "one-append-order": Anomaly("incompatible order", (), ""),
+    **{f"no-{name}": Anomaly(name, (), "") for name in ("G0", "G1a", "G1b", "G1c", "G-single")},
+    "internal-consistency": Anomaly("internal", (), ""),
+    "no-G-nonadjacent": Anomaly("G2", (), "", apart=True),
+    "no-G2": Anomaly("G2", (), ""),
+    "serial-order": Anomaly(NO_ORDER, (), ""),
+    "real-time-order": Anomaly("G-single-realtime", (), ""),
+}
+"""Maps the name of each requirement to an anomaly that violates it."""
 
 
 def forbids(model: str, anomaly: Anomaly) -> bool:
@@ -47,8 +60,17 @@ def forbids(model: str, anomaly: Anomaly) -> bool:
         case "snapshot-isolation":
             return name in (*COMMITTED, "internal", "G-single") or anomaly.apart
         case "repeatable-read":
-            return name in (*COMMITTED, "G-single", "G2") and not anomaly.phantom
+            return name in (*COMMITTED, "internal", "G-single", "G2") and not anomaly.phantom
     return True
+
+
+def _requirement_of(anomaly: Anomaly) -> str:
+    """Return the name of the requirement that an anomaly violates."""
+    if anomaly.name.endswith("-realtime"):
+        return "real-time-order"
+    if anomaly.name == "duplicate version":
+        return "one-append-order"
+    return next(name for name, one in _REQUIREMENTS.items() if (one.name, one.apart) == (anomaly.name, anomaly.apart))
 
 
 class ListAppendWorkload(Workload):
@@ -57,13 +79,21 @@ class ListAppendWorkload(Workload):
     name = "txn-list-append"
     title = "transactions that append to lists"
     new_client = False
+    kinds = ("txn",)
     write: ClassVar[str] = "append"
+    inapplicable: ClassVar[tuple[str, ...]] = ("serial-order",)
+    """The requirements that have no meaning of their own for this type of data."""
 
     def __init__(self, nodes: Sequence[str], rng: random.Random, options: Mapping[str, Any]) -> None:
         super().__init__(nodes, rng, options)
         self._model = options["consistency_model"]
         if self._model not in MODELS:
             raise BadRequest(f"consistency_model = {self._model!r}: choose one of {', '.join(MODELS)}")
+        self.requirements = tuple(
+            name
+            for name, anomaly in _REQUIREMENTS.items()
+            if forbids(self._model, anomaly) and name not in self.inapplicable
+        )
         self._keys = list(range(options["key_count"]))
         self._weights = [2**index for index in range(len(self._keys))]
         self._written: dict[int, int] = {}
@@ -89,27 +119,27 @@ class ListAppendWorkload(Workload):
         return all(self._answer(step, reply) for step, reply in zip(steps, value, strict=True))
 
     def _answer(self, step: list[Any], given: Any) -> bool:
-        if not isinstance(given, list) or len(given) != 3 or given[:2] != step[:2]:
+        if not isinstance(given, list) or len(given) != 3 or freeze(given[:2]) != freeze(step[:2]):
             return False
         if step[0] != "r":
             return bool(freeze(given[2]) == freeze(step[2]))
         return given[2] is None or self.write != "append" or isinstance(given[2], list)
 
     def judge(self, history: History) -> Judgement:
-        checked = transactions_history(_lines(history), "history", HistoryReadOptions())
-        judgement = Judgement(history=checked)
-        anomalies = self._anomalies(checked, judgement)
-        broken = [anomaly for anomaly in anomalies if forbids(self._model, anomaly)]
-        judgement.figures = {
-            "consistency_model": self._model,
-            "anomalies": list(dict.fromkeys(one.name for one in broken)),
-        }
+        judgement = Judgement(figures={"consistency_model": self._model, "anomalies": []})
+        if not any(step[0] == self.write for operation in history for step in operation.argument):
+            return judgement
+        judgement.history = transactions_history(_lines(history), "history", HistoryReadOptions())
+        broken = [one for one in self._anomalies(judgement.history, judgement) if forbids(self._model, one)]
+        judgement.figures["anomalies"] = list(dict.fromkeys(anomaly.name for anomaly in broken))
+        committed = [operation.argument for operation in history if operation.known]
+        if len(committed) > 1 and {step[0] for steps in committed for step in steps} == {"r", self.write}:
+            judgement.evaluate(*self.requirements)
+        returned_s = {f"T{operation.id}": operation.returned_s or 0.0 for operation in history}
         for anomaly in broken:
-            text = "; ".join(anomaly.text.splitlines())
-            judgement.problems.append(f"{anomaly.name}, so this is not {anomaly.breaks}: {text}")
-        if broken and broken[0].transactions:
-            last = [history.operations[int(name[1:])].returned_s for name in broken[0].transactions]
-            judgement.time_s = max((time_s for time_s in last if time_s is not None), default=None)
+            text = f"{anomaly.name}, so this is not {self._model}: {'; '.join(anomaly.text.splitlines())}"
+            time_s = max((returned_s[name] for name in anomaly.transactions if name in returned_s), default=None)
+            judgement.violate(_requirement_of(anomaly), text, time_s)
         return judgement
 
     def _anomalies(self, history: History, judgement: Judgement) -> Sequence[Anomaly]:
@@ -124,15 +154,16 @@ class RwRegisterWorkload(ListAppendWorkload):
     name = "txn-rw-register"
     title = "transactions that write registers"
     write = "w"
+    inapplicable = ("no-duplicate-elements", "one-append-order")
 
     def _anomalies(self, history: History, judgement: Judgement) -> Sequence[Anomaly]:
         strict = self._model == "strict-serializable"
-        if history.model != REGISTERS:  # nothing was written
-            return ()
-        if self._model in ("serializable", "strict-serializable") and len(history) <= SEARCHED_MAX:
-            result = check_registers(history, strict=strict)
-            judgement.unknown += result.doubts
-            return result.anomalies
+        if "serial-order" in self.requirements:
+            if len(history) <= SEARCHED_MAX:
+                result = check_registers(history, strict=strict)
+                judgement.unknown += result.doubts
+                return result.anomalies
+            judgement.unknown.append(f"a serial order is searched for at most {SEARCHED_MAX:,} transactions")
         txns = [txn_of(operation) for operation in history]
         # Some programs return 0 for a register that was never written. Written values start at 1, so 0 is unambiguous.
         first = 0 if any(value == 0 for txn in txns for value in txn.reads.values()) else None
@@ -144,7 +175,10 @@ class RwRegisterWorkload(ListAppendWorkload):
 
 
 def _lines(history: History) -> list[HistoryLine]:
-    """Convert the history to invocation and completion entries, as an external tool such as Jepsen records them."""
+    """Convert the history to invocation and completion entries, as an external tool such as Jepsen records them.
+
+    Aborted transactions are included with the steps of their invocation, so that the checker knows their writes.
+    """
     return [
         HistoryLine(number, o.process, "invoke", "txn", o.argument, None, o.invoked_s)
         if begins

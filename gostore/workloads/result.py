@@ -1,0 +1,86 @@
+"""The result of a workload run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from gostore.check.api import MultilineText
+from gostore.check.history import History
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict
+from gostore.programs.messages import SERVICES
+from gostore.programs.process import SILENCE_MS
+
+SHOWN_MAX: Final = 10
+"""The maximum number of problems that a printed result lists."""
+UNWATCHED: Final = (
+    f"This system does not show when the program is idle, so it counted as idle after {SILENCE_MS} ms without output. "
+    "The run took longer, and may not be reproducible"
+)
+NO_FAULT: Final = "The run ended before the first fault was injected; make it longer, or shorten the fault interval"
+
+VERDICTS: Final[Mapping[CheckOutcome, str]] = {HOLDS: "valid", VIOLATED: "invalid", INCONCLUSIVE: "unknown"}
+"""Maelstrom's word for each outcome."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Result(Verdict):
+    """The result of a workload run. It is true only if every requirement of the workload was evaluated and holds.
+
+    ``verdict`` is ``valid``, ``invalid`` or ``unknown``, for the ``outcome`` "holds", "violated" or "inconclusive".
+    ``problems`` describes each violation, and then everything that kept the check from being complete. ``figures``
+    holds statistics for reports, and ``cluster`` is the simulated cluster with its events.
+    """
+
+    verdict: str
+    workload: str
+    problems: tuple[str, ...]
+    figures: Mapping[str, Any]
+    history: History
+    cluster: Any
+    time_s: float | None = None
+    checked: CheckCoverage = field(default_factory=CheckCoverage)
+    """The requirements that were evaluated, the settings of the run, and the counts of operations and faults."""
+    violated: tuple[str, ...] = ()
+    """The names of the violated requirements; ``docs/languages.md`` lists all names."""
+
+    @property
+    def outcome(self) -> CheckOutcome:
+        """Whether the requirements hold, are violated, or could not all be checked."""
+        return next(outcome for outcome, verdict in VERDICTS.items() if verdict == self.verdict)
+
+    @property
+    def reason(self) -> str:
+        """Why the outcome is inconclusive. It is empty for the other outcomes."""
+        return "; ".join(self.problems) if self.outcome == INCONCLUSIVE else ""
+
+    def __str__(self) -> str:
+        more = len(self.problems) - SHOWN_MAX
+        lines = [f"{self.workload}: {self.verdict}", *self.problems[:SHOWN_MAX]]
+        if more > 0:
+            lines.append(f"and {more} more")
+        if self.violated:
+            lines.append(f"violated: {', '.join(self.violated)}")
+        elif self.checked.properties:
+            lines.append(f"checked: {', '.join(self.checked.properties)}")
+        if self.checked.bounds.get("faults") and not self.figures["faults"]:
+            lines.append(NO_FAULT)
+        if not self.figures["watched"]:
+            lines.append(UNWATCHED)
+        return MultilineText("\n  ".join(lines))
+
+    __repr__ = __str__
+
+    def space_time(self, **options: Any) -> Any:
+        """Return the space-time diagram of the run, up to the first violation if there was one."""
+        options.setdefault("nodes", [*self.cluster.nodes, *self._services()])
+        if self.time_s is not None:
+            options.setdefault("until_s", self.time_s)
+        return self.cluster.space_time(**options)
+
+    def _services(self) -> list[str]:
+        """Return the names of the built-in services that the nodes have used."""
+        return list(
+            dict.fromkeys(event.node for event in self.cluster.events.of_kind("recv") if event.node in SERVICES)
+        )
