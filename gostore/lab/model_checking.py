@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -41,6 +42,10 @@ FUTURES_MAX: Final = 5_000
 NOT_SEARCHABLE: Final = "Replace that value with plain data, such as a counter in place of a generator."
 
 NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such as in a default argument or a module?"
+
+NOT_JUDGED: Final = "the search could not judge your class"
+
+TOO_MANY_STATES: Final = "The search reached its limit first. Does your class answer, and can it send fewer messages?"
 
 NEEDS_PEEK: Final = (
     "the lab's invariant was not evaluated: the nodes' objects stay in the student's process, so it needs peek=..."
@@ -73,14 +78,20 @@ def model_check(subject: ProtocolSubject, spec: Specification, start: Any, world
     if answers and result.never:
         raise Wrong(result.never, hint=UNANSWERED)
     _account_for_gaps(subject, spec, result)
-    if answers and spec.ask:
-        _ask_all(subject, spec)
+    if answers and spec.ask and (unanswered := _ask_all(subject, spec)) and result.stopped:
+        gap = f"it did not finish, and in a run without faults no request {unanswered[0]!r} gets an answer"
+        subject.withhold_points(f"{NOT_JUDGED}: {gap}", UNANSWERED)
 
 
 def _evidence_of(result: Exploration, worlds_max: int) -> CheckEvidence:
-    bounds = {**result.checked.bounds, "worlds_max": worlds_max}
-    cut_off = (CutOffSearch(result.worlds, result.checked.seen["complete_fault_levels"]),) if result.stopped else ()
-    return CheckEvidence(result.checked.properties, (bounds,), {"searches": 1, "states": result.worlds}, cut_off)
+    checked = result.checked
+    bounds = {**checked.bounds, "worlds_max": worlds_max}
+    evidence = CheckEvidence(checked.properties, (bounds,), {"searches": 1, "states": result.worlds})
+    if not result.stopped:
+        return evidence
+    if result.worlds >= worlds_max:
+        return replace(evidence, cut_off=(CutOffSearch(result.worlds, checked.seen["complete_fault_levels"]),))
+    return replace(evidence, gaps=(f"a search stopped after {result.worlds:,} states: {result.stopped}",))
 
 
 def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exploration) -> None:
@@ -92,8 +103,12 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
         # Whether all nodes catch up lies beyond the lab's bounds, even for a correct class.
         subject.evidence += CheckEvidence(gaps=(gap,))
     else:
-        hint = f"{UNANSWERED} The search lets {plural(spec.timers, 'timer')} expire."
-        subject.withhold_points(f"the search could not judge your class: {gap}", hint)
+        hint = (
+            TOO_MANY_STATES
+            if result.stopped
+            else f"{UNANSWERED} The search lets {plural(spec.timers, 'timer')} expire."
+        )
+        subject.withhold_points(f"{NOT_JUDGED}: {gap}", hint)
 
 
 def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyError, start: Any, answers: bool) -> None:
@@ -146,17 +161,23 @@ def _describe_point(point: TurningPoint) -> str:
     return f"{point.hint}, with {point.source}" if point.hint and point.source else point.hint
 
 
-def _ask_all(subject: ProtocolSubject, spec: Specification) -> None:
-    """Send the requests of the search in one simulated run, which shows a student whose nodes stay silent why."""
+def _ask_all(subject: ProtocolSubject, spec: Specification) -> list[str]:
+    """Send the requests of the search in one run without faults, and return the kinds of which none was answered.
+
+    A search that is cut off cannot tell a request that is never answered from one whose answer it has not reached.
+    """
+    clients = parse_client_requests(spec.ask, spec.names)
+    unanswered = dict.fromkeys(request.kind for requests in clients for request in requests)
     with subject.simulate_scenario(spec, 1) as cluster:
-        names = spec.names
 
-        async def client(asks: Iterable[Any]) -> None:
-            for each in asks:
+        async def client(requests: Iterable[Any]) -> None:
+            for request in requests:
                 with contextlib.suppress(GoStoreError):
-                    await cluster.ask(names[each.node], each.kind, *each.args)
+                    await cluster.ask(spec.names[request.node], request.kind, *request.args)
+                    unanswered.pop(request.kind, None)
 
-        async def clients() -> None:
-            await asyncio.gather(*map(client, parse_client_requests(spec.ask, names)))
+        async def all_clients() -> None:
+            await asyncio.gather(*map(client, clients))
 
-        cluster.run(clients())
+        cluster.run(all_clients())
+    return list(unanswered)

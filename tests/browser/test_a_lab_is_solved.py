@@ -93,3 +93,27 @@ def test_an_operation_is_moved_and_the_verdict_follows(tools: ModuleType, lab: A
         tools.wait_for("it to be right again", lambda: verdict() == "yes")
     finally:
         lab.end_kernel(lab.kernel_of("drawing.ipynb"))
+
+
+@pytest.mark.slow
+def test_an_inconclusive_check_has_a_label_and_no_run_to_show(tools: ModuleType, lab: Any, chromium: Any) -> None:
+    source = (LAB.with_name("09_register") / "reference.py").read_text(encoding="utf-8")
+    cells = [
+        f'import gostore as gs\nsource = {source!r}\nlab = gs.lab("09")',
+        "lab.grade(source, seeds=1)",
+        'lab.grade(source.replace("self.me = me", "self.me, self.ids = me, (n for n in range(9))"), seeds=1)',
+        "lab.no_order_breaks_it(source)",
+    ]
+    lab.write("inconclusive.ipynb", cells)
+    page = tools.Page(chromium, lab, "inconclusive.ipynb")
+    try:
+        for index in range(len(cells)):
+            page.run_to_end(index, 300)
+        tools.wait_for("two labels", lambda: len(page.find(".gs-graded .gs-outcome")) == 2)
+        rows = page.find(".gs-graded tr[data-outcome='inconclusive']")
+        assert [row.get_attribute("data-passed") for row in rows] == ["true", "false"]
+        assert not page.find(".gs-graded button")
+        assert page.output(3).count("inconclusive") == 1, "a single check prints its result once"
+        assert page.errors() == []
+    finally:
+        lab.end_kernel(lab.kernel_of("inconclusive.ipynb"))

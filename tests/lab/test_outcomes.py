@@ -119,6 +119,12 @@ def test_a_search_that_is_cut_off_keeps_its_points_and_says_how_far_it_got(tmp_p
     assert result.reason.startswith(f"the search stopped at its limit, after {result.checked.seen['states']} states")
 
 
+def test_a_search_that_stops_before_its_limit_says_why(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "store.explore(SPECIFICATION, worlds_max=10_000, answers=False)", WITHOUT_READS)
+    assert (result.outcome, result.points) == ("inconclusive", 3)
+    assert "possible deadlock" in result.reason
+
+
 def test_a_search_takes_named_nodes_an_initial_value_and_kinds(tmp_path: Path) -> None:
     fields = (
         "ask={'a': [('look', 'x')], 'b': [('look', 'x')]}, check='register', kinds={'look': 'read'}, worlds_max=999"
@@ -173,7 +179,7 @@ def test_a_failure_that_no_replay_reproduces_earns_nothing(tmp_path: Path, monke
             STORE.replace('if request.kind == "write"', 'if request.args[0] and request.kind == "write"'),
             "raises an exception",
         ),
-        (COMPLETE, WITHOUT_READS, "no order answers n1's request read"),
+        (COMPLETE, WITHOUT_READS, "no request 'read' gets an answer"),
         ("raise Inconclusive('the run was too short')", STORE, "too short"),
     ],
     ids=["cut off at once", "no property", "no peek", "peek raises", "reads never return", "raised by the check"],
