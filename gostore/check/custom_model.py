@@ -25,6 +25,7 @@ are the same if they have equal types and content, with the items of dictionarie
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Hashable
 from copy import copy, deepcopy
 from dataclasses import is_dataclass
 from types import FunctionType, ModuleType
@@ -77,7 +78,7 @@ def _content(value: Any) -> Any:
         parts = frozenset(map(_content, value))
     elif isinstance(value, dict):
         parts = tuple((_content(key), _content(item)) for key, item in value.items())
-    elif kind.__hash__ is None and hasattr(value, "tolist"):  # an array
+    elif not isinstance(value, Hashable) and hasattr(value, "tolist"):  # an array
         parts = _content(value.tolist())
     elif _is_record(value):
         parts = None
@@ -97,14 +98,16 @@ def _is_record(value: Any) -> bool:
     """Return whether ``value`` is an instance that is compared by its attributes rather than by its own hash."""
     if isinstance(value, type | FunctionType | ModuleType):
         return False
-    hashed_by_content = type(value).__hash__ not in (None, object.__hash__) and not is_dataclass(value)
+    hashed_by_content = getattr(type(value), "__hash__", None) not in (None, object.__hash__) and not is_dataclass(
+        value
+    )
     return not hashed_by_content and (hasattr(value, "__dict__") or bool(getattr(value, "__slots__", ())))
 
 
 def _is_mutable(value: Any) -> bool:
     if isinstance(value, tuple | frozenset):
         return any(map(_is_mutable, value))
-    return type(value).__hash__ is None or _is_record(value)
+    return not isinstance(value, Hashable) or _is_record(value)
 
 
 def _is_plain(value: Any) -> bool:

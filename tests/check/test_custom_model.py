@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
 import pytest
 
 import gostore as gs
@@ -116,3 +117,15 @@ def test_operations_that_differ_only_in_their_key_or_in_an_order_stay_distinct()
         assert gs.check(history, Echo)
         history.ok(history.invoke("c", "echo", key, argument), ["x", "a"])
         assert gs.check(history, Echo).outcome == "violated"
+
+
+def test_an_array_may_be_the_state() -> None:
+    class Tally:
+        initial = np.zeros(2, dtype=int)
+
+        def step(self, state: Any, operation: Any) -> Any:
+            state[operation.argument] += 1
+            return state if operation.result == state.tolist() else REFUSED
+
+    assert gs.check(requests((0, 3, "a", "vote", [0], [1, 1]), (1, 4, "b", "vote", [1], [0, 1])), Tally)
+    assert not gs.check(requests((0, 3, "a", "vote", [0], [1, 0]), (1, 4, "b", "vote", [1], [0, 1])), Tally)

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import Any, Final
 
 from gostore.check.history import History, Operation, Outcome, line_error
@@ -177,17 +178,17 @@ class _ListVersions:
             items = [freeze(item) for item in value or ()]
             mine = own.get(key, [])
             before = items[: len(items) - len(mine)]
+            internal = ""
             if items[len(before) :] != mine or first_reads.setdefault(key, before) != before:
-                faults.append(["internal", f"{me} read {_show(items)} from {label}, which contradicts its own steps"])
-                continue
-            ahead = [item for item in before if self.writers.get((key, item)) is operation]
-            if ahead:
-                faults.append(["internal", f"{me} read {ahead[0]!r} from {label} before it appended that itself"])
-                continue
+                internal = f"{me} read {_show(items)} from {label}, which contradicts its own steps"
+            elif ahead := [item for item in before if self.writers.get((key, item)) is operation]:
+                internal = f"{me} read {ahead[0]!r} from {label} before it appended that itself"
+            # Weak isolation levels allow an internal anomaly, so it must not hide the others.
             impossible = self._faults(me, key, label, items)
-            dirty = [] if impossible else self._dirty_reads(me, key, label, before)
-            faults += impossible + dirty
-            if not dirty:  # a dirty read has no committed version, and the graph would report it again
+            foreign = [item for item in items if self.writers.get((key, item), operation) is not operation]
+            dirty = self._dirty_reads(me, key, label, foreign, in_order=not impossible)
+            faults += [["internal", internal]] * bool(internal) + impossible + dirty
+            if not (internal or dirty):  # such a read has no committed version to enter into the graph
                 reads[label] = len(before)
         for key, mine in own.items():
             own_versions = [versions[key][item] for item in mine if item in versions.get(key, {})]
@@ -216,24 +217,22 @@ class _ListVersions:
             faults.append(["garbage read", f"{me} read {unwritten[0]!r} from {label}, which was never appended"])
         return faults
 
-    def _dirty_reads(self, me: str, key: FrozenValue, label: str, items: list[FrozenValue]) -> list[list[str]]:
-        """Find the first element that was aborted (G1a), or is not among all appends of its transaction (G1b).
+    def _dirty_reads(
+        self, me: str, key: FrozenValue, label: str, items: list[FrozenValue], *, in_order: bool
+    ) -> list[list[str]]:
+        """Test each element: was it aborted (G1a), or read without the other appends of its transaction (G1b)?
 
-        The dependency graph knows only the version of a whole list, which is that of its last element.
+        The dependency graph knows only the version of a whole list, which is that of its last element. ``items`` are
+        the elements that other transactions appended. G1b is tested only if they are ``in_order``, the key's one order.
         """
-        index = 0
-        while index < len(items):
-            writer = self.writers[key, items[index]]
-            whole = self.appended[key, writer.id]
-            if writer.outcome is Outcome.FAIL:
-                name, why = "G1a", f"the aborted T{writer.id} appended {items[index]!r}"
-            elif items[index : index + len(whole)] != whole:
-                name, why = "G1b", f"T{writer.id} appended {_show(whole)} together"
-            else:
-                index += len(whole)
-                continue
-            return [[name, f"{me} read {_show(items)} from {label}, although {why}"]]
-        return []
+        found: dict[str, str] = {}
+        for number, run in groupby(items, lambda item: self.writers[key, item].id):
+            together, whole = list(run), self.appended[key, number]
+            if self.writers[key, together[0]].outcome is Outcome.FAIL:
+                found.setdefault("G1a", f"the aborted T{number} appended {together[0]!r}")
+            elif in_order and together != whole:
+                found.setdefault("G1b", f"T{number} appended {_show(whole)} together")
+        return [[name, f"{me} read {_show(items)} from {label}, although {why}"] for name, why in found.items()]
 
 
 def _show(items: list[FrozenValue]) -> str:

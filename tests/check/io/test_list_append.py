@@ -95,3 +95,12 @@ def test_every_element_of_a_read_is_committed_and_final(
         {"type": "ok", "value": [["r", "x", read]]},
     ]
     assert judge(read_history(map(json.dumps, entries))).figures()["anomalies"] == anomalies
+
+
+@pytest.mark.parametrize(("read", "anomaly"), [([1], "G1a"), ([7], "garbage read"), ([1, 1], "duplicate elements")])
+def test_an_internal_anomaly_hides_no_other(read: list[int], anomaly: str) -> None:
+    entries = [
+        {"type": "fail", "value": [["append", "x", 1]]},
+        {"type": "ok", "value": [["append", "x", 9], ["r", "x", read]]},
+    ]
+    assert {"internal", anomaly} <= set(judge(read_history(map(json.dumps, entries))).figures()["anomalies"])
