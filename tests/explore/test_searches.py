@@ -23,7 +23,7 @@ from tests.support.references import reference
 @example([21, 0, 0, 0], Budget(1, 1), False, 2, COVERS_MAX)  # the power fails while a timer's callback saves
 @given(
     table=TABLES,
-    budget=st.sampled_from([*BUDGETS, Budget(0, 0, 1), Budget(0, 1, 1), Budget(1, 1, 1)]),
+    budget=st.sampled_from([*BUDGETS, Budget(0, 0, 1), Budget(0, 1, 1), Budget(1, 1, 1), Budget(0, 2)]),
     asked=st.booleans(),
     nodes=st.sampled_from([2, 3]),
     compared=st.sampled_from([1, COVERS_MAX]),

@@ -23,13 +23,18 @@ def is_power_cut(step: Step) -> bool:
     return step.kind in ("crash", "restart") or bool(step.cut)
 
 
+def cuts_power(rules: Rules, world: GlobalState, step: Step) -> bool:
+    """Return whether a node loses its power in ``step``. One that only starts again after a crash does not."""
+    return bool(step.cut) or (is_power_cut(step) and rules.nodes.states[world.nodes[step.node]].app >= 0)
+
+
 def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
     """Describe a step together with the node's reaction.
 
     Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 loses its power, and forgets voted = n1``.
     """
     name = rules.nodes.names[step.node]
-    if is_power_cut(step):
+    if cuts_power(rules, world, step):
         forgotten = _forgotten(rules, world, step)
         moment = ""
         if step.cut:
@@ -91,7 +96,7 @@ def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
     before = rules.attributes(world).get(name, {})
     try:
         following = rules.after(world, step)
-        if step.cut < 0:  # the loss shows only when the node is up again
+        if step.cut < 0 or step.kind == "crash":  # the loss shows only when the node is up again
             following = rules.after(following, Step("restart", step.node))
         after = rules.attributes(following).get(name, {})
     except ViolationFound:

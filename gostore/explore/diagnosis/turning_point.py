@@ -33,6 +33,7 @@ from gostore.explore.diagnosis.failure_trace import FailureTrace, resolve_token_
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
 from gostore.explore.diagnosis.stale_overwrite import find_stale_overwrite
 from gostore.explore.diagnosis.step_text import (
+    cuts_power,
     describe_earlier_crash,
     describe_stale_overwrite,
     describe_step,
@@ -230,7 +231,8 @@ def turning_point(
             return TurningPoint(0, "", "", "", 0, "", 0, what, True, picture=picture)
         world, step = course.worlds[index], course.steps[index]
         # State lost in a crash becomes visible only later, in the node's subsequent messages.
-        cuts = (before for before in course.pasts[index] - {index} if is_power_cut(course.steps[before]))
+        past = course.pasts[index] - {index}
+        cuts = (before for before in past if cuts_power(rules, course.worlds[before], course.steps[before]))
         cut = max(cuts, default=-1)
         text = describe_step(rules, world, step)
         if cut >= 0:

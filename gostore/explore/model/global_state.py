@@ -25,7 +25,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain
+from itertools import chain, product
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.explore.model.clients import Clients
@@ -388,20 +388,25 @@ class Rules:
         """Return whether ``world`` is a deadlock: a client waits, no message has an effect, and no timer can help."""
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
-        in_flight = self.in_flight(world)
-        responses: dict[int, tuple[int, ...]] = {}
-        for number in in_flight:
-            state = world.nodes[self.nodes.messages[number].to]
-            outcome = self.nodes.after(state, Event("message", number))
-            repeats = self.network == "growing" and outcome.state == state and {*outcome.sent} <= {*in_flight}
-            if not outcome.is_idle_in(state) and not (repeats and not any(outcome.told)):
-                return False
-            responses[number] = outcome.sent
-        if not any(self.nodes.states[number].timers for number in world.nodes):
-            return True
-        if self.network == "growing":  # all messages have arrived, except those that may keep causing each other
-            in_flight = list({sent for response in responses.values() for sent in response if responses[sent]})
-        return self.rescue.is_hopeless(world.nodes, world.clients, in_flight)
+        in_flight = set(self.in_flight(world))
+        return (
+            self._have_no_effect(in_flight, world.nodes)
+            and self.rescue.is_hopeless(world.nodes, world.clients, ())
+            and self._have_no_effect(in_flight, self.rescue.states_ahead(world.nodes, world.clients))
+        )
+
+    def _have_no_effect(self, messages: set[int], states: Iterable[int]) -> bool:
+        """Return whether ``messages`` change nothing in any of these node states.
+
+        In the ``growing`` network, they may cause each other to be sent again.
+        """
+        resent = messages if self.network == "growing" else set()
+        for state, message in product(states, messages):
+            if self.nodes.messages[message].to == self.nodes.states[state].node:
+                outcome = self.nodes.after(state, Event("message", message))
+                if outcome.state != state or any(outcome.told) or not resent.issuperset(outcome.sent):
+                    return False
+        return True
 
     def is_restarting(self, nodes: Sequence[int]) -> bool:
         """Return whether a node of a lossy network is between a crash and its restart, where no invariant applies.

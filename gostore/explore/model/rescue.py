@@ -18,7 +18,7 @@ import math
 import random
 import time
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -77,7 +77,8 @@ class RescueSearch:
         self._is_fifo = is_fifo
         self._rng = random.Random(1)
         self._rescued: set[_Situation] = set()
-        self._doomed: set[_Situation] = set()
+        self._doomed: dict[_Situation, frozenset[int]] = {}
+        """Maps each state without a rescue to a set that includes the node states of its continuations."""
 
     def is_hopeless(self, nodes: tuple[int, ...], clients: int, in_flight: Iterable[int]) -> bool:
         """Return whether it is established that no continuation produces a reply. All nodes must be up."""
@@ -101,6 +102,10 @@ class RescueSearch:
             pass
         self.undecided = self._clients.at_end(clients)
         return False
+
+    def states_ahead(self, nodes: tuple[int, ...], clients: int) -> frozenset[int]:
+        """Return the node states that can follow a state without messages, for which :meth:`is_hopeless` was true."""
+        return self._doomed.get(_Situation(nodes, clients, ()), frozenset(nodes))
 
     def retries(self, nodes: tuple[int, ...], clients: int) -> bool:
         """Return whether a short run shows that timers produce a reply, even if no message in flight arrives first."""
@@ -132,14 +137,18 @@ class RescueSearch:
         calm = self._graph(first, timers_overtake=False)
         unrestricted = set() if calm is None else {one for one in calm if not (one.in_flight and self._timers(one))}
         if calm is not None and len(unrestricted) == len(calm):
-            self._doomed.update(calm)
+            self._doom(calm)
             return True
         every = self._graph(first, timers_overtake=True)
         # Messages that circulate for ever would keep the timers from expiring in the restricted search.
         if every is None and (calm is None or len(_ancestors(calm, unrestricted)) < len(calm)):
             return False
-        self._doomed.update(every or calm or ())
+        self._doom({*(every or ()), *(calm or ())})
         return True
+
+    def _doom(self, situations: Collection[_Situation]) -> None:
+        states = frozenset(state for situation in situations for state in situation.nodes)
+        self._doomed.update(dict.fromkeys(situations, states))
 
     def _graph(self, first: _Situation, *, timers_overtake: bool) -> dict[_Situation, list[_Situation]] | None:
         """Return the successors of every state that is reachable from ``first``, or None if there are too many."""
