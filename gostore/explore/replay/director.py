@@ -12,6 +12,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, cast
 
+from gostore.check.deliveries import agreement
+from gostore.check.evidence import correct_nodes
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of, follow
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
@@ -310,6 +312,8 @@ class Director:
             answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
             if answer is not None:
                 self.violation, self.about = answer.sentence, answer.about
+            elif self.found.check == "agreement" and kind == "waits":
+                self._judge_silent_nodes()
         is_restarting = self.token.network != "fifo" and not all(cluster.life_of(name).alive for name in self.names)
         if self.violation or self.always is None or is_restarting:
             return
@@ -321,6 +325,19 @@ class Director:
                 if cluster.life_of(name).alive:
                     answers[name], facts[name] = await self._ask(name), cluster.history.latest
             self._judge_nodes(self.always, answers, facts)
+
+    def _judge_silent_nodes(self) -> None:
+        """Check agreement for the correct nodes that have delivered nothing by the end of the execution.
+
+        The search exempts nodes that deliver in no execution, so the node that it has named takes precedence.
+        """
+        deliveries = list(self.cluster.deliveries)
+        correct, delivering = correct_nodes(self.cluster, deliveries), {delivery.node for delivery in deliveries}
+        groups = ([name for name in correct if name in delivering or name == silent] for silent in correct)
+        violations = [violation for group in groups if (violation := agreement(deliveries, group)) is not None]
+        if violations:
+            violation = next((one for one in violations if one.text == self.token.what), violations[0])
+            self.violation, self.about = violation.text, violation.about
 
     def _judge_nodes(self, always: Invariant, nodes: Mapping[str, Any], facts: Mapping[str, Any]) -> None:
         """Check the invariant on ``nodes``, and record the evidence for a violation.
