@@ -13,7 +13,6 @@ from gostore.check.history import History, Outcome
 from gostore.check.linearizability.checker import Linearizability
 from gostore.check.models import MODELS, BuiltinModel
 from gostore.check.txn.checker import Serializability
-from gostore.client.nodes import ProcessState
 from gostore.core.verdict import CheckCoverage
 
 
@@ -69,12 +68,11 @@ def correct_nodes(run: Any, deliveries: Iterable[Delivery]) -> list[str]:
     A node that restarted or joined during the run was absent for a part of it. It counts only if it delivered anything.
     """
     exempt = run.late_nodes - {delivery.node for delivery in deliveries}
-    down = (ProcessState.KILLED, ProcessState.CRASHED)
-    return [name for name in run.nodes if name not in exempt and run.life_of(name) not in down]
+    return [name for name in run.nodes if name not in exempt and run.life_of(name) not in ("killed", "crashed")]
 
 
 def why_unfinished(run: Any) -> str:
     """Explain why more deliveries are to be expected in a protocol cluster. Only a simulation knows its messages."""
-    if paused := [name for name in run.nodes if run.life_of(name) is ProcessState.PAUSED]:
+    if paused := [name for name in run.nodes if run.life_of(name) == "paused"]:
         return f"{paused[0]} is paused"
     return "messages are still in flight" if hasattr(run, "under_way") and run.under_way() else ""

@@ -126,6 +126,14 @@ def test_a_value_in_flight_is_not_missing_yet() -> None:
         assert gs.check(cluster, "agreement")
 
 
+def test_a_paused_node_may_still_deliver() -> None:
+    with gs.simulate(2, protocol=BestEffort) as cluster:
+        cluster.faults.pause_sync("n2")
+        cluster.ask_sync("n1", "say", "a")
+        cluster.sleep_sync(1)
+        assert "n2 is paused" in gs.check(cluster, "agreement").reason
+
+
 def test_the_decision_of_a_crashed_node_counts() -> None:
     with gs.simulate(2, protocol=BestEffort) as cluster:
         cluster.faults.isolate_sync("n1")
