@@ -8,10 +8,9 @@ from typing import Final
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import PEEK, Rules
 from gostore.explore.model.monitors import AgreementMonitor, DeliveryMonitor, LinearizabilityMonitor, PlannedRequest
-from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import is_externally_visible
 from gostore.explore.search_config import Setup
-from gostore.protocol.values import unpack
 
 NO_EXCEPTION: Final = "no exception"
 """The name of the property that every search checks: no callback of the class raises an exception."""
@@ -33,13 +32,6 @@ class SearchCoverage:
     def __init__(self, config: Setup, rules: Rules) -> None:
         self._config, self._rules = config, rules
         self._observed, self._monitor = config.observed, rules.clients.judge
-        self._peeks: list[tuple[int, Outcome]] = []
-        self._has_steps = False
-        for state, event, outcome in rules.nodes.callbacks_run():
-            if event == _PEEK_EVENT:
-                self._peeks.append((state, outcome))
-            elif state >= 0:
-                self._has_steps = True
 
     def properties(self) -> tuple[str, ...]:
         """Return the names of the properties that were evaluated."""
@@ -90,7 +82,8 @@ class SearchCoverage:
         return f"no order answers {ask.client}'s request {ask.kind}"
 
     def _idle(self) -> str:
-        if self._has_steps or self._observed.delivered or any(self._config.asks):
+        steps = (event for state, event, _ in self._rules.nodes.callbacks_run() if state >= 0 and event != _PEEK_EVENT)
+        if any(self._config.asks) or self._observed.delivered or any(steps):
             return ""
         return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
 
@@ -124,19 +117,14 @@ class SearchCoverage:
 
     def _unanswered_peek(self) -> str:
         spec = self._config.spec
-        replies = (reply for _, outcome in self._peeks for reply in outcome.told.replies if reply[0] == PEEK)
-        if spec.peek is None or any(ok and unpack(data) is not None for _, ok, data in replies):
+        if spec.peek is None or self._observed.peek_answered:
             return ""
         cause = self._failed_peek() or f"no node ever answers peek={spec.peek!r} with a value"
         return f"{cause}, so {spec.invariant_name} saw only None"
 
     def _failed_peek(self) -> str:
-        nodes = self._rules.nodes
-        for state, outcome in self._peeks:
-            if outcome.failed is not None:
-                failure = self._rules.explain(nodes.states[state].node, outcome.failed).partition("\n")[0]
-                return f"peek={self._config.peek!r} raises an exception ({failure})"
-        return ""
+        error = self._observed.peek_error
+        return f"peek={self._config.peek!r} raises an exception ({error})" if error else ""
 
     def _open_agreement(self, crashes: bool) -> str:
         """Report nodes that differ in executions whose end, where agreement is judged, the search has not seen."""

@@ -133,6 +133,18 @@ def test_a_search_that_evaluates_only_a_part_is_inconclusive(options, reason):
     assert reason in result.reason
 
 
+def test_a_peek_that_fails_for_only_one_sequence_of_random_numbers_is_reported():
+    class Lucky:
+        def on_start(self):
+            self.share = self.me.random.randrange(1000)
+
+        def on_request(self, request):
+            return 1 / self.share if request.kind == "peek" else True
+
+    result = gs.explore(Lucky, 1, ask={"n1": ["go"]}, always=anything_goes, peek="peek")
+    assert "ZeroDivisionError" in result.reason
+
+
 def test_a_search_without_a_property_looks_for_exceptions():
     assert gs.explore(Cell, 1, ask=WRITE_READ).checked.properties == ("no exception",)
     failed = gs.explore(Cell, 1, ask={"n1": [("write", 5), "divide"]})

@@ -438,8 +438,12 @@ class Rules:
 
         The option ``peek`` names that request. The result is None unless the node replies immediately and successfully.
         """
-        replies = self.nodes.after(state, Event("request", PEEK)).told.replies
-        return unpack(replies[0][2]) if replies and replies[0][1] else None
+        outcome, observed = self.nodes.after(state, Event("request", PEEK)), self.clients.judge.observed
+        if outcome.failed is not None and not observed.peek_error:
+            observed.peek_error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
+        answer = next((unpack(data) for request, ok, data in outcome.told.replies if request == PEEK and ok), None)
+        observed.peek_answered |= answer is not None
+        return answer
 
     def attributes(self, world: GlobalState) -> dict[str, dict[str, str]]:
         """Return the attributes of each running node as shortened strings, by node name."""

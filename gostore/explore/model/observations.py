@@ -25,6 +25,10 @@ class Observations:
     """The requests that got any reply."""
     completed: set[int] = field(default_factory=set)
     """The requests that got a reply other than a refusal."""
+    peek_answered: bool = False
+    """Whether a node has answered the request ``peek`` with a value other than None."""
+    peek_error: str = ""
+    """The first exception that the request ``peek`` has caused, or ""."""
     delivered: bool = False
     """Whether any node has delivered a value."""
     deliveries: set[DeliveryState] = field(default_factory=set)
