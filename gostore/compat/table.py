@@ -833,6 +833,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.usercode.bounds:Bounds": "gostore.usercode.runtime.resource_limits:ResourceLimits",
     "gostore.usercode.chance:exported": "gostore.usercode.runtime.virtual_random:find_random_export",
     "gostore.usercode.chance:loaded_anew": "gostore.usercode.runtime.virtual_random:load_fresh_module",
+    "gostore.usercode.clocks:VIRTUAL": "gostore.usercode.runtime.loader:VIRTUAL",
     "gostore.usercode.collector:Stays": "gostore.usercode.capture.dependencies:NotSerializable",
     "gostore.usercode.compare:anew_in": "gostore.usercode.capture.source_match:per_node_modules_in",
     "gostore.usercode.compare:given_in": "gostore.usercode.capture.source_match:assignments_in",

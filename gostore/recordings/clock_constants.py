@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from gostore.protocol.class_loading import Program, Runnable
-from gostore.usercode.runtime.virtual_time import VIRTUAL
+from gostore.usercode.runtime.loader import VIRTUAL
 
 _CONDITION: Final = f" if {VIRTUAL!r} in __builtins__ else "
 """The text that separates a clock expression from its value on real nodes, in a line of generated source."""

@@ -41,9 +41,8 @@ from gostore.usercode.capture.source_match import (
 )
 from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
 from gostore.usercode.literals import NOTHING, format_literal, is_plain
-from gostore.usercode.runtime.loader import made_again
+from gostore.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.usercode.runtime.virtual_random import find_random_export, is_generator
-from gostore.usercode.runtime.virtual_time import VIRTUAL
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""

@@ -16,9 +16,10 @@ from gostore.core.env_interfaces import Rng
 from gostore.usercode.module_origin import imported
 from gostore.usercode.runtime import virtual_random, virtual_time
 from gostore.usercode.runtime.bounded_iterators import ITERTOOLS
+from gostore.usercode.runtime.loader import VIRTUAL
 from gostore.usercode.runtime.module_isolation import IsolatedModules, Pickle
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget
-from gostore.usercode.runtime.virtual_time import VIRTUAL, Clock
+from gostore.usercode.runtime.virtual_time import Clock
 
 _REFUSED_NAMES: Final = {
     "open": "a node has no files: use me.save(value) and me.saved",

@@ -21,7 +21,9 @@ from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
-from gostore.usercode.runtime.virtual_time import VIRTUAL
+
+VIRTUAL: Final = "__virtual__"
+"""A name that is present in the builtins of user code only if that code runs on virtual time."""
 
 
 class Code:

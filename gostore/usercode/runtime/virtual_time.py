@@ -19,9 +19,6 @@ from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 EPOCH_S: Final = 1_767_225_600.0
 """The Unix time at virtual time 0, 2026-01-01T00:00:00Z. Any constant works; a recent one gives plausible dates."""
 
-VIRTUAL: Final = "__virtual__"
-"""A name that is present in the builtins of user code only if that code runs on virtual time."""
-
 _PYTHONS: Final = {name: vars(_time)[name] for name in ("asctime", "ctime", "gmtime", "localtime", "strftime")}
 """The original functions of ``time``, saved at import because the functions below may be patched in over them."""
 
