@@ -28,6 +28,11 @@ def slow_unless(quick: bool, *values: Any) -> Any:
     return pytest.param(*values, marks=() if quick else pytest.mark.slow)
 
 
+def is_quick(node: Planted) -> bool:
+    """Return whether the node is the first one for its requirement. The others are slow tests."""
+    return node is next(other for other in COMMON + SPECIFIC if other.requirement == node.requirement)
+
+
 def test_every_requirement_is_documented_and_has_a_planted_node() -> None:
     options = {"clients": 2, "consistency_model": "strict-serializable", "key_count": 1}
     declared = {
@@ -39,7 +44,7 @@ def test_every_requirement_is_documented_and_has_a_planted_node() -> None:
     assert {(node.workload, node.requirement) for node in COMMON + SPECIFIC} == declared
 
 
-@pytest.mark.parametrize("node", [*SPECIFIC, *(slow_unless(node.workload == "echo", node) for node in COMMON)], ids=str)
+@pytest.mark.parametrize("node", [slow_unless(is_quick(node), node) for node in COMMON + SPECIFIC], ids=str)
 def test_a_planted_node_violates_only_its_requirement(node: Planted) -> None:
     result = run(node.workload, node.mistake, **node.settings)
     assert result.violated == (node.requirement,), result
@@ -67,7 +72,7 @@ def test_a_right_node_passes_every_documented_requirement(workload: str) -> None
 @pytest.mark.parametrize(
     ("workload", "faults"),
     [
-        slow_unless(faults == ALTERNATING_KINDS and workload in ("echo", "broadcast"), workload, faults)
+        slow_unless(faults == ALTERNATING_KINDS and workload == "echo", workload, faults)
         for workload in WORKLOADS
         for faults in (ALTERNATING_KINDS, ("kill", "power_cut", "pause"), ("members", "kill"))
     ],
@@ -84,14 +89,11 @@ def test_a_right_node_passes_under_faults(workload: str, faults: tuple[str, ...]
     [
         ("echo", "starts slowly", {}),
         ("echo", "starts slowly", KILLS),
-        ("g-set", "is unsure", {}),
-        ("g-counter", "is unsure", {}),
-        ("kafka", "keeps the latest commit", {"concurrency": 3}),
-        ("kafka", "lists 0 without a commit", {}),
-        ("txn-list-append", "aborts some", {}),
-        ("txn-list-append", "is unsure", {}),
-        *(slow_unless(False, name, "is unsure", {}) for name in (SETS[0], COUNTERS[1], TXNS[1])),
+        *(slow_unless(name == "g-counter", name, "is unsure", {}) for name in (*SETS, *COUNTERS, *TXNS)),
+        slow_unless(False, "kafka", "keeps the latest commit", {"concurrency": 3}),
+        slow_unless(False, "kafka", "lists 0 without a commit", {}),
         slow_unless(False, "kafka", "returns one message", {"rate": 800}),
+        slow_unless(False, "txn-list-append", "aborts some", {}),
     ],
 )
 def test_permitted_behaviour_passes(workload: str, habit: str, settings: dict[str, Any]) -> None:
