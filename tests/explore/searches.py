@@ -75,7 +75,7 @@ def each_once(answers):
 
 def names_once(answers):
     for node, names in answers.items():
-        if names is not None and (len(set(names)) < len(names) or not set(names) <= {"n1", "n2", "n3"}):
+        if names is not None and not all(name in ("n1", "n2", "n3") and names.count(name) == 1 for name in names):
             return f"{node} lists {names}"
     return None
 

@@ -104,7 +104,6 @@ REASONS = {
         "never asks again": WAITS,
         "waits for all": WAITS,
         "the time of day is the version": CLOCKS,
-        "confirms only what is new to it": WAITS,
         "two equal copies are enough for a read": LARGER,
         "three nodes are always a majority": WAITS,
         "what was never written is 0": UNASKED,
