@@ -134,7 +134,7 @@ class _SearchSession:
     deadlocks_open: str = ""
     """The reason why a deadlock could not be excluded, or ""."""
     _exact: ExactlyOnceSearch | None = None
-    """The search for safety violations that visits every state without duplicates, if there is one."""
+    """The search that visits every state without duplicates and crashes, once it has begun."""
     _memory: int = 0
     """The bytes that the process used before the search."""
     _line: StatusLine = field(default_factory=StatusLine)
@@ -256,10 +256,23 @@ class _SearchSession:
                     break
                 if search.failure is not None or (search.complete and self._is_enough(search)):
                     return search
+                if self._searched() >= min(FIRST_WORLDS, self.worlds_max) and not self._glance_for_deadlock():
+                    break
                 if self._searched() >= self.worlds_max:
                     self.stopped = f"there are more than {self.worlds_max:,} worlds"
                     break
         return None
+
+    def _glance_for_deadlock(self) -> bool:
+        """Begin the search for deadlocks early, so that a crash budget that is too large to search hides no short one.
+
+        Return False if time or memory runs out.
+        """
+        rules = self.searches[0].rules
+        if self._exact is not None or rules.network == "fifo" or not rules.clients.judge.judges_end:
+            return True
+        self._exact = ExactlyOnceSearch(rules.again("once", Budget(self.budget.timers)))
+        return self._visit(self._exact, min(SLICE_WORLDS, self.worlds_max))
 
     def _visit(self, search: AnySearch, end: int) -> bool:
         """Advance ``search`` until it has ``end`` states or ends. Return False if time or memory runs out first."""

@@ -236,6 +236,23 @@ def test_a_deadlock_search_that_is_cut_off_is_inconclusive(monkeypatch):
     assert found.reason == "the search for requests that wait for ever needs more than 10 worlds"
 
 
-def test_a_deadlock_is_reported_although_the_search_is_cut_off():
-    ask = {"n1": ["enter", "leave"] * 20, "n2": ["enter", "leave"] * 20}
-    assert_waits(gs.explore(NoTieBreak, 2, ask=ask, check="lock", worlds_max=200), NoTieBreak)
+class AnswersOnlyInOrder(DropsEarlyQuery):
+    """n2 notes a query that the login has overtaken, and never answers it. Subsumption hides that state."""
+
+    queried = False
+
+    def on_message(self, sender, message):
+        if message == "query":
+            self.queried = True
+            if not self.logged_in:
+                self.me.send(sender, "result")
+        else:
+            super().on_message(sender, message)
+
+
+@pytest.mark.parametrize("crashes", [0, 1])
+def test_a_deadlock_is_reported_although_the_search_is_cut_off(crashes):
+    found = gs.explore(
+        AnswersOnlyInOrder, 2, ask={"n1": ["read"] * 20}, check="register", crashes=crashes, worlds_max=12
+    )
+    assert_waits(found, AnswersOnlyInOrder)
