@@ -149,6 +149,8 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
         raise ConfigError(
             f"start: {absent[0]} has not started at that moment, or its inputs were not recorded; use a later moment"
         )
+    if any(fault.kind == "alter" for fault in start.faults.active):
+        raise ConfigError("start: faults.alter is active, but a search never alters messages; heal that fault first")
     if start.channels != channels:
         raise ConfigError(
             f"start has channels={start.channels!r}, but the search has {channels!r}; use the same in both"

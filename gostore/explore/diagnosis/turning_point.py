@@ -91,6 +91,8 @@ class TurningPoint:
 
     If it is set, ``step`` is the step in which the violation occurs.
     """
+    is_request: bool = False
+    """Whether the step is a client's request, which reveals the violation but is not its cause."""
 
     @property
     def hint(self) -> str:
@@ -108,6 +110,8 @@ class TurningPoint:
                 f"No single step is to blame: {since}, no order of messages could avoid the violation. "
                 f"It occurs in step {self.step}: {self.text}"
             )
+        if not self.later and self.is_request:
+            return f"No single step is to blame: the request in step {self.step} reveals the violation: {self.text}"
         if not self.later:
             return (
                 f"An order of messages could have avoided the violation until the last step, {self.step}: {self.text}"
@@ -252,7 +256,7 @@ def turning_point(
             index + 1, found.names[step.node], text, message, line, source,
             len(course.steps) - 1 - index, what, search.complete, low, picture, cut + 1,
             0 if undone is None else undone.place + 1,
-            search.lost_after if search.lost_after <= index == len(course.steps) - 1 else None,
+            search.lost_after if search.lost_after <= index == len(course.steps) - 1 else None, step.kind == "request",
         )  # fmt: skip
 
     return found.settled(look)

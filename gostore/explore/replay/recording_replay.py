@@ -14,7 +14,7 @@ from gostore.check.evidence import why_nodes_failed
 from gostore.check.history import Operation
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, Corrupt
-from gostore.core.verdict import CheckCoverage
+from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
 from gostore.explore.replay.arguments import replay_specification
 from gostore.explore.replay.divergence import explain_divergence
@@ -63,6 +63,8 @@ class RecordingReplay(ReplayResult):
         """The number of the step after which the violation is present, or None."""
         self.about: tuple[Any, ...] = ()
         """The operations, deliveries or events that together show the violation."""
+        self._only_died = False
+        """Whether a node died of an exception, but no property was violated."""
         self._judge()
 
     @property
@@ -103,6 +105,16 @@ class RecordingReplay(ReplayResult):
         """Whether the class behaved exactly as in the recording, without diverging."""
         return self.parted is None
 
+    @property
+    def reason(self) -> str:
+        """The reason why the outcome is inconclusive, or "" for any other outcome."""
+        return f"a node died of an exception: {self._violation}" if self._only_died else super().reason
+
+    @property
+    def outcome(self) -> CheckOutcome:
+        """As for ``gs.check`` of the same run: a node's exception makes it inconclusive, and ``violation`` shows it."""
+        return INCONCLUSIVE if self._only_died else super().outcome
+
     def _judge(self) -> None:
         cluster = self.cluster
         if cluster.wrong:
@@ -112,6 +124,7 @@ class RecordingReplay(ReplayResult):
             first = cluster.failures[0]
             self._violation, self.about = str(first), (first.event,)
             self.broken_at = self._step_at(first.time_s)
+            self._only_died = self._checks.find_violation(cluster) is None
             return
         if (result := self._checks.find_violation(cluster)) is not None:
             self._violation, self.about = result.sentence, result.about

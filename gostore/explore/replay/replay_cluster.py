@@ -545,6 +545,10 @@ class RecordedCluster(SimProtocolCluster):
     def open_requests(self) -> dict[int, int]:
         return {number: self._operations[index].id for number, (_, index) in self._open.items()}
 
+    def later_requests(self) -> list[RecordedRequest]:
+        """Return the recorded requests that the clients have not sent yet at this point of the replay."""
+        return [request for index, request in enumerate(self.played.asked) if index not in self._operations]
+
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
         """Return the undelivered messages that arrive later in the recording, or are still in flight at its end."""
         later = {(step.what[0], step.what[1], step.node) for step in self._steps[self.taken :] if step.kind == MESSAGE}

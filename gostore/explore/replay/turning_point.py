@@ -110,9 +110,8 @@ class RecordedTurningPointSearch:
         if gone := sorted(_involved_nodes(cluster) - members.keys()):
             raise _refusal(f"the run depends on {gone[0]}, which is not a node of the cluster after step {moment}")
         asks: dict[str, list[Any]] = {}
-        for request in repeated.recording.asked:
-            is_later = request.invoked_s > cluster.sim.now
-            if is_later and request.node in members and request.process.partition("/")[0] == request.node:
+        for request in cluster.later_requests():
+            if request.node in members and request.process.partition("/")[0] == request.node:
                 asks.setdefault(request.process, []).append((request.kind, *unpack(request.args)))
         try:
             return setup_for(repeated.spec.replace(nodes=tuple(cluster.nodes), others=members, ask=asks), cluster)
@@ -185,5 +184,5 @@ def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float)
         step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
         0, "", last - step, violation, moments.complete,
         1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], repeated.space_time,
-        unavoidable_after=lost if lost < step == last else None,
+        unavoidable_after=lost if lost < step == last else None, is_request=recorded.kind == REQUEST,
     )  # fmt: skip

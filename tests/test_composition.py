@@ -1,0 +1,255 @@
+"""Every feature of a scenario gives the same verdict in every engine, or the engine refuses it explicitly.
+
+The protocol is a register whose writer waits for all acknowledgements. The wrong version replies at once, so that a
+later read at another node is stale. Each scenario is run with both versions.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import BadRequest, ConfigError
+from gostore.lab.checks import Inconclusive, Wrong
+from gostore.lab.class_under_test import ProtocolSubject
+from gostore.usercode.capture.from_object import policy_source
+
+
+class Right:
+    FIRST = 0
+
+    def on_start(self):
+        self.value, self.request, self.acks, self.is_written = self.FIRST, None, set(), False
+
+    def on_request(self, request):
+        if not request.args:
+            return self.value
+        self.value, self.request = request.args[0], request
+        for peer in self.me.peers:
+            self.me.send(peer, ["set", self.value])
+        return self.finish_if(self.is_hasty())
+
+    def is_hasty(self):
+        return False
+
+    def on_message(self, sender, message):
+        if len(message) == 2:
+            self.value = message[1]
+            self.me.send(sender, [])
+        else:
+            self.acks.add(sender)
+            self.finish_if(self.acks >= set(self.me.peers))
+
+    def finish_if(self, is_done):
+        if is_done and not self.is_written:
+            self.is_written = True
+            self.request.reply()
+
+
+class Hasty(Right):
+    def is_hasty(self):
+        return True
+
+
+class RightFrom100(Right):
+    FIRST = 100
+
+
+class HastyFrom100(Hasty):
+    FIRST = 100
+
+
+class Cell:
+    """A user's model of a register."""
+
+    initial = 0
+
+    def step(self, state, operation):
+        if operation.kind == "write":
+            return operation.argument
+        return gs.check.REFUSED if operation.known and operation.result != state else state
+
+
+def written_everywhere(nodes):
+    if nodes["n1"].is_written and {nodes[name].value for name in ("n1", "n2", "n3")} != {5}:
+        return "a node lacks the written value"
+    return None
+
+
+@dataclass
+class Scenario:
+    """``spec`` overrides fields of the specification. ``prepare`` gives a new cluster the specification's nodes."""
+
+    spec: dict = field(default_factory=dict)
+    first_nodes: int = 3
+    prepare: Callable = lambda cluster: None
+    classes: tuple = (Right, Hasty)
+    reader: str = "n3"
+    names: tuple = ("write", "read")
+    is_mixed: bool = False
+
+    def specification(self, is_wrong):
+        cls = self.classes[is_wrong]
+        classes = {"protocol": Right, "others": {"n1": cls}} if self.is_mixed else {"protocol": cls}
+        ask = {"n1": [(self.names[0], 5)], self.reader: [self.names[1]] * 2}
+        return gs.Specification(**{"ask": ask, "check": "register", "timers": 0, **classes, **self.spec})
+
+    def start(self, begin, spec):
+        return begin(self.first_nodes, protocol=spec.protocol, others=spec.others)
+
+    def run(self, cluster):
+        """Read, write and read again. In a simulation, the messages between the nodes are slow."""
+        if cluster.world == "simulation":
+            cluster.faults.delay_sync(0.5)
+        for node, *request in ((self.reader, self.names[1]), ("n1", self.names[0], 5), (self.reader, self.names[1])):
+            cluster.ask_sync(node, *request)
+
+
+SCENARIOS = {
+    "plain": Scenario(),
+    "named": Scenario({"nodes": ["n1", "east"]}, 1, lambda cluster: cluster.add_node_sync("east"), reader="east"),
+    "added": Scenario(first_nodes=2, prepare=lambda cluster: cluster.add_node_sync()),
+    "removed": Scenario({"nodes": ["n1", "n3", "n4"]}, 4, lambda cluster: cluster.remove_node_sync("n2")),
+    "others": Scenario(is_mixed=True),
+    "initial": Scenario({"initial": 100}, classes=(RightFrom100, HastyFrom100)),
+    "kinds": Scenario({"kinds": {"store": "write", "load": "read"}}, names=("store", "load")),
+    "model": Scenario({"check": Cell}),
+    "invariant": Scenario({"check": None, "always": written_everywhere}),
+    "17 nodes": Scenario({"nodes": 17}, 17),
+}
+
+
+def simulated(scenario, spec, begin=gs.simulate):
+    with scenario.start(begin, spec) as cluster:
+        scenario.prepare(cluster)
+        scenario.run(cluster)
+    return cluster
+
+
+def searched_from_a_cluster(scenario, spec):
+    with scenario.start(gs.simulate, spec) as cluster:
+        scenario.prepare(cluster)
+        cluster.sleep_sync(0.1)
+        return gs.explore(spec, start=cluster).outcome
+
+
+def replayed_token(scenario, spec):
+    result = gs.explore(spec)
+    return result.outcome if result.token is None else gs.replay(result.token, spec).outcome
+
+
+def played_token(scenario, spec):
+    game = gs.play(spec, token=gs.explore(spec).token).game
+    return "violated" if any(position.wrong for position in game.positions) else "holds"
+
+
+def played_recording(scenario, spec):
+    game = gs.play(simulated(scenario, spec).recording_sync(), spec).game
+    return "violated" if game.now.wrong else "holds"
+
+
+def played_situation(scenario, spec):
+    """The game that a situation opens has the nodes and the property of the check."""
+    player = gs.check(simulated(scenario, spec), spec).situations().make("a node lost its power, and started again")
+    return gs.explore(player.game.found.spec.replace(timers=0, crashes=0)).outcome
+
+
+def with_turning_point(result):
+    """The violation is unavoidable no earlier than the write, and a correct read before it is never blamed."""
+    if result.outcome == "violated":
+        point = result.turning_point()
+        assert point.step > 0
+        assert point.later <= 2, point
+    return result.outcome
+
+
+def graded(scenario, spec):
+    subject = ProtocolSubject(policy_source(spec.protocol))
+    try:
+        subject.explore(spec.replace(protocol=None), worlds_max=10_000)
+    except Inconclusive:
+        raise
+    except Wrong:
+        return "violated"
+    finally:
+        subject.close()
+    return "holds"
+
+
+ENGINES = {
+    "check": lambda scenario, spec: gs.check(simulated(scenario, spec), spec).outcome,
+    "search": lambda scenario, spec: gs.explore(spec).outcome,
+    "search from a cluster": searched_from_a_cluster,
+    "replay of a token": replayed_token,
+    "replay of a recording": lambda scenario, spec: gs.replay(simulated(scenario, spec).recording_sync(), spec).outcome,
+    "game from a token": played_token,
+    "game from a recording": played_recording,
+    "situations": played_situation,
+    "turning point of a search": lambda scenario, spec: with_turning_point(gs.explore(spec)),
+    "turning point of a run": lambda scenario, spec: with_turning_point(gs.check(simulated(scenario, spec), spec)),
+    "lab": graded,
+}
+
+REFUSALS = {("17 nodes", engine): "16" for engine in ENGINES.keys() - {"check", "replay of a recording"}}
+REFUSALS["invariant", "lab"] = "needs peek"
+"""The only combinations that an engine may refuse, with a word that the error must contain."""
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("feature", SCENARIOS)
+def test_every_engine_gives_the_same_verdict_or_refuses(feature, engine):
+    scenario = SCENARIOS[feature]
+    if (feature, engine) in REFUSALS:
+        with pytest.raises((BadRequest, ConfigError, Inconclusive), match=REFUSALS[feature, engine]):
+            ENGINES[engine](scenario, scenario.specification(is_wrong=True))
+        return
+    outcomes = [ENGINES[engine](scenario, scenario.specification(is_wrong)) for is_wrong in (False, True)]
+    assert outcomes == ["holds", "violated"]
+
+
+def test_an_altered_message_breaks_the_right_class_or_the_engine_says_that_it_cannot_alter():
+    scenario = Scenario(prepare=lambda cluster: cluster.faults.alter_sync(1.0, source="n1"))
+    spec = scenario.specification(is_wrong=False)
+    clusters = (simulated(scenario, spec, partial(gs.simulate, seed=seed)) for seed in range(20))
+    cluster = next(cluster for cluster in clusters if not gs.check(cluster, spec))
+    answer, again = gs.check(cluster, spec), gs.replay(cluster.recording_sync(), spec)
+    assert (answer.outcome, again.outcome, again.parted) == ("violated", "violated", None)
+    assert answer.turning_point().sentence.startswith("No single step is to blame: the request in step 10 reveals")
+    assert "does not reach the violation" in gs.play(cluster.recording_sync(), spec).view["note"]
+    with pytest.raises(BadRequest, match="needs more"):
+        gs.play(spec, run=cluster)
+    with pytest.raises(ConfigError, match="never alters messages"):
+        searched_from_a_cluster(scenario, spec)
+
+
+def test_a_node_that_dies_of_an_exception_makes_a_run_and_its_replay_inconclusive():
+    class Typo(Right):
+        def on_message(self, sender, message):
+            return self.valeu if self.me.name == "n2" else super().on_message(sender, message)
+
+    spec = Scenario().specification(is_wrong=False).replace(protocol=Typo, others={"n1": Hasty})
+    with Scenario().start(gs.simulate, spec) as cluster:
+        cluster.ask_sync("n1", "write", 5)
+        cluster.sleep_sync(1)
+        assert cluster.ask_sync("n3", "read") == 5
+    for result in (gs.check(cluster, spec), gs.replay(cluster.recording_sync(), spec)):
+        assert (result.outcome, "exception" in result.reason) == ("inconclusive", True)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("feature", [feature for feature in SCENARIOS if feature != "17 nodes"])
+def test_real_processes_and_their_replay_give_the_same_verdict(feature):
+    scenario = SCENARIOS[feature]
+    for is_wrong, expected in ((False, "holds"), (True, "violated")):
+        spec = scenario.specification(is_wrong)
+        with scenario.start(gs.launch, spec) as cluster:
+            scenario.prepare(cluster)
+            if is_wrong:
+                cluster.faults.loss_sync(1.0)
+            scenario.run(cluster)
+        assert gs.replay(cluster.recording_sync(), spec).outcome == expected
+        if spec.always is None:  # The objects of real nodes are in other processes.
+            assert gs.check(cluster, spec).outcome == expected
