@@ -70,6 +70,10 @@ def callable_package(package: str, function: Callable[..., Any]) -> None:
 
             return inspect.signature(function)
 
+        def __reduce__(self) -> tuple[Any, ...]:
+            """Pickle the package by name, as cloudpickle does for a plain module that a function uses."""
+            return importlib.import_module, (self.__name__,)
+
         def getdoc(self) -> str | None:
             """Return the help that IPython shows for ``gs.launch?``."""
             import inspect

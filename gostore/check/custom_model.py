@@ -148,6 +148,11 @@ class CustomModel:
         self._operations: dict[Call, Operation] = {}
         self._steps: dict[tuple[State, Call], State | RefusedType] = {}
 
+    @property
+    def user_model(self) -> Any:
+        """The instance of the user's class."""
+        return self._model
+
     def starting(self, value: Any) -> Self:
         """Return a copy of the model with the initial state ``value``."""
         model = copy(self)

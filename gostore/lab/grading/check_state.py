@@ -12,13 +12,17 @@ import random
 import sys
 from collections.abc import Collection, Sequence
 from types import FunctionType
-from typing import Any
+from typing import Any, Final
 
 import cloudpickle
 
+from gostore.check.custom_model import CustomModel
 from gostore.lab.checks import Check
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.usercode.module_origin import is_own
+
+_CLASS_INTERNALS: Final = ("__dict__", "__weakref__", "__slotnames__", "_abc_impl")
+"""Attributes that Python keeps in a class for itself. It adds ``__slotnames__`` when it first pickles an instance."""
 
 
 class CheckStateSnapshot:
@@ -59,6 +63,11 @@ class _StatePickler(cloudpickle.Pickler):  # type: ignore[misc]
     """
 
     def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, CustomModel):  # its tables only cache what the user's model computes
+            return str, (value.name,), [value.user_model]
+        if isinstance(value, type) and value.__module__ not in sys.modules:
+            attributes = [item for item in vars(value).items() if item[0] not in _CLASS_INTERNALS]
+            return str, (value.__qualname__,), [value.__bases__, attributes]
         if not isinstance(value, FunctionType) or (value.__module__ in sys.modules and "<" not in value.__qualname__):
             return super().reducer_override(value)
         state = [value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)]
