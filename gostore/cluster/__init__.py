@@ -1,4 +1,7 @@
-"""The data model of cluster membership: members, hash rings, views and their watchers. It performs no I/O."""
+"""The data model of cluster membership: members, hash rings, membership views and callbacks for their changes.
+
+It performs no I/O.
+"""
 
 from gostore.cluster.member_records import (
     GLOBAL_RING,

@@ -1,4 +1,5 @@
-"""The placement for classroom clusters, which keeps a majority of each key's replicas on the instructor's nodes.
+"""The key placement policy for classroom clusters, which keeps a majority of each key's replicas on the instructor's
+nodes.
 
 Consistent hashing (:mod:`gostore.cluster.ring`) treats all nodes alike. In a class, however, most nodes are laptops
 that may all be closed at once. So only a minority of each preference list comes from the students' nodes. The rest are

@@ -107,10 +107,11 @@ def node_of(replica: str) -> str:
 class Member:
     """The membership record of one node.
 
-    ``rest_port`` is 0 if the node has no REST server. ``weight`` is its share of the ring relative to a node of weight
-    1. ``joined`` is the epoch in which it was first admitted; this seniority orders the masters. ``disk`` is the id of
-    its data directory. With a different disk id, a node of the same name is a different replica (:func:`replica_of`),
-    because it lacks the votes and log entries of this one.
+    ``rest_port`` is 0 if the node has no REST server. ``weight`` is its share of the hash ring relative to a node of
+    weight
+    1. ``joined`` is the epoch in which it was first admitted; this seniority is used to choose the voters of the
+       membership Raft group. ``disk`` is the id of its data directory. With a different disk id, a node of the same
+       name is a different replica (:func:`replica_of`), because it lacks the votes and log entries of this one.
 
     Raises ``ValueError`` for a weight or another number that is out of range.
     """
@@ -219,7 +220,10 @@ def merge(old: Member | None, new: Member) -> Member | None:
 
 @dataclass(frozen=True, slots=True)
 class MemberChange:
-    """A change of one member's record, as passed to watchers. ``old`` is ``None`` for a previously unknown node."""
+    """A change of one member's record, as passed to the callbacks for membership changes.
+
+    ``old`` is ``None`` for a previously unknown node.
+    """
 
     old: Member | None
     new: Member

@@ -1,4 +1,6 @@
-"""The policy slot ``placement``: which nodes hold a key. The default is consistent hashing with virtual nodes.
+"""The extension point (policy slot) ``placement``: which nodes hold a key.
+
+The default is consistent hashing with virtual nodes.
 
 Theory of operation
 -------------------
@@ -41,7 +43,7 @@ ARC_SAMPLES: Final = 2048
 
 
 class Placement(Protocol):
-    """The policy slot ``placement``: decides which nodes hold a key.
+    """The interface of a ``placement`` policy, a replaceable class that decides which nodes hold a key.
 
     A placement is built from the online members and never changes; each change of the membership builds a new one. The
     result must depend only on the arguments, not on random numbers or a clock, because every node builds its own
@@ -49,7 +51,10 @@ class Placement(Protocol):
     """
 
     def __init__(self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int) -> None:
-        """Build the placement. ``nodes`` maps node names to weights (normally 1.0) and may be empty."""
+        """Build the placement, the mapping from keys to nodes.
+
+        ``nodes`` maps node names to weights (normally 1.0) and may be empty.
+        """
         ...
 
     def owners(self, key: bytes) -> tuple[str, ...]:
@@ -59,7 +64,7 @@ class Placement(Protocol):
 
 @dataclass(frozen=True, slots=True, order=True)
 class Arc:
-    """A range of ring tokens, ``start <= token < end``, that all have the same owners.
+    """A range of positions (tokens) on the hash ring, ``start <= token < end``, that all have the same owners.
 
     Arcs do not wrap around: ``end`` is at most ``TOKENS``.
     """
@@ -76,7 +81,9 @@ class Arc:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Move:
-    """A range of ring tokens, ``start <= token < end``, whose owners differ between two placements."""
+    """A range of positions (tokens) on the hash ring, ``start <= token < end``, whose owners differ between two key
+    placements.
+    """
 
     start: int
     end: int
@@ -90,7 +97,7 @@ class Move:
 
 
 class HashRing:
-    """The default placement: consistent hashing with virtual nodes and weights.
+    """The default key placement policy: consistent hashing with virtual nodes and weights.
 
     ``nodes`` maps node names to positive weights. ``replicas`` is the length of the preference lists. A larger
     ``tokens_per_node`` spreads the keys more evenly. Raises ``ValueError`` for a number below 1 or an invalid weight.
@@ -121,11 +128,14 @@ class HashRing:
 
     @property
     def tokens(self) -> list[tuple[int, str]]:
-        """All tokens on the circle with their nodes, in ascending order."""
+        """All virtual nodes' positions (tokens) on the hash ring with their nodes, in ascending order."""
         return [(token, owners[0]) for token, owners in zip(self._tokens, self._owners, strict=False)]
 
     def arcs(self) -> list[Arc]:
-        """Return the whole ring as ascending arcs without gaps. Adjacent arcs may have the same owners."""
+        """Return the whole ring as ascending arcs (ranges of hash values with the same owners) without gaps.
+
+        Adjacent arcs may have the same owners.
+        """
         if not self._tokens:
             return []
         starts = [0, *(token + 1 for token in self._tokens)]
@@ -138,7 +148,8 @@ class HashRing:
 
 
 def _preference_lists(holders: list[str], length: int) -> list[tuple[str, ...]]:
-    """Return the preference list for each token position, with the first repeated for the arc after the last token.
+    """Return the preference list for each virtual node (token) on the hash ring, with the first repeated for the arc
+    after the last token.
 
     The ring is traversed backwards: the list at a position is its holder followed by the next position's list without
     that holder. If the holder was in that list, the result may be one short of ``length``, and is computed by a forward
@@ -175,10 +186,11 @@ def _walk(holders: list[str], position: int, length: int) -> tuple[str, ...]:
 
 
 def arcs_of(placement: Placement) -> list[Arc]:
-    """Return the arcs of any placement: exact if it has a method ``arcs()``, otherwise estimated.
+    """Return the arcs (ranges of hash values with the same owners) of any key placement policy.
 
-    A placement need not consist of arcs (rendezvous hashing does not). The result then shows the owners of
-    :data:`ARC_SAMPLES` sampled keys, each for the range of tokens around it.
+    They are exact if the placement has a method ``arcs()``, otherwise estimated. A placement need not consist of arcs
+    (rendezvous hashing does not). The result then shows the owners of :data:`ARC_SAMPLES` sampled keys, each for the
+    range of tokens around it.
     """
     method = _arcs_method(placement)
     if method is not None:
@@ -199,7 +211,8 @@ def arcs_of(placement: Placement) -> list[Arc]:
 
 
 def _arcs_method(placement: Any) -> Callable[[], Iterable[Arc]] | None:
-    """Return a placement's ``arcs`` method, or None if it has none that can be trusted.
+    """Return a key placement policy's ``arcs`` method, which lists its hash ranges and their owners, or None if it has
+    none that can be trusted.
 
     An inherited ``arcs`` would give wrong results for a subclass that overrides ``owners``.
     """
@@ -218,7 +231,7 @@ def _sample_keys() -> Iterator[bytes]:
 
 
 def diff(old: Placement, new: Placement) -> list[Move]:
-    """Return the token ranges whose owners differ between two placements: ascending, disjoint and coalesced.
+    """Return the hash (token) ranges whose owners differ between two key placements: ascending, disjoint and coalesced.
 
     The result is exact if both placements have a method ``arcs()``, as the hash ring does. Otherwise it is an estimate;
     see :func:`arcs_of`. An empty ring has no owners, which is shown as an empty tuple. A different order of the owners
@@ -237,7 +250,9 @@ def diff(old: Placement, new: Placement) -> list[Move]:
 
 
 def _overlay(old: list[Arc], new: list[Arc]) -> Iterator[tuple[int, int, tuple[str, ...], tuple[str, ...]]]:
-    """Yield (start, end, old owners, new owners) for the ring, split at the boundaries of both lists of arcs."""
+    """Yield (start, end, old owners, new owners) for the hash ring, split at the boundaries of both lists of arcs
+    (ranges of hash values with the same owners).
+    """
     nowhere = [Arc(0, TOKENS, ())]
     old, new = old or nowhere, new or nowhere
     start = i = j = 0
@@ -250,7 +265,8 @@ def _overlay(old: list[Arc], new: list[Arc]) -> Iterator[tuple[int, int, tuple[s
 
 
 class CheckedPlacement:
-    """Wraps a user's placement and turns its exceptions and invalid results into a clear :class:`PolicyError`.
+    """Wraps a user's key placement policy and turns its exceptions and invalid results into a clear
+    :class:`PolicyError`.
 
     The conformance check only tries samples before a class is installed; this class checks every result.
     """
@@ -268,7 +284,7 @@ class CheckedPlacement:
         self.arcs = _arcs_method(self._inner)
 
     def owners(self, key: bytes) -> tuple[str, ...]:
-        """Return the preference list that the user's placement gives for a key.
+        """Return the preference list that the user's placement policy gives for a key.
 
         Raises a :class:`PolicyError` that shows the faulty line or the invalid result.
         """
@@ -302,10 +318,11 @@ def _preference_list_error(owners: Any, nodes: Mapping[str, float], count: int, 
 
 
 def check_placement(cls: type) -> None:
-    """Check that a class is a valid placement, raising an ``AssertionError`` that explains any error to its author.
+    """Check that a class is a valid key placement policy, raising an ``AssertionError`` that explains any error to its
+    author.
 
-    This is the conformance check of the slot. It checks the form of every result before it checks that all nodes would
-    agree, so that the simpler bug is reported first.
+    This is the conformance check that a user's class must pass before it is installed. It checks the form of every
+    result before it checks that all nodes would agree, so that the simpler bug is reported first.
     """
     keys = [b"key-%d" % number for number in range(64)] + [b"", b"\x00", b"\xff" * 40]
     memberships = [{f"node-{number}": 1.0 for number in range(1, count + 1)} for count in (1, 2, 3, 5, 8)]

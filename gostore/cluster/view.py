@@ -1,9 +1,9 @@
 """The membership view: an immutable, shared description of the cluster at one epoch, with lazily built hash rings.
 
-Every membership change is a numbered event that turns the view of epoch e into that of epoch e + 1. The masters' Raft
-group commits one event per epoch, so each epoch has one view. The *digest* forms a hash chain: it is the hash of the
-previous digest and the event. Two nodes with the same epoch and digest therefore have the same history, and events from
-the history of another cluster are recognised.
+Every membership change is a numbered event that turns the view of epoch e into that of epoch e + 1. The Raft group that
+replicates the membership commits one event per epoch, so each epoch has one view. The *digest* forms a hash chain: it
+is the hash of the previous digest and the event. Two nodes with the same epoch and digest therefore have the same
+history, and events from the history of another cluster are recognised.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class RingSpec:
 
 
 class RingCache:
-    """An LRU cache of hash rings and views, shared by the nodes of one process or of one simulation.
+    """An LRU cache of hash rings and membership views, shared by the nodes of one process or of one simulation.
 
     A ring depends only on the policy, the ring parameters and its nodes' names and weights, so nodes can share it.
     ``default`` is the placement class used if the view names no policy. ``load`` turns a policy's source into a class,
@@ -91,14 +91,20 @@ class RingCache:
         self.built = 0
 
     def placement_class(self, policy: PolicySource) -> type:
-        """Return the class of a placement policy, compiled and checked on first use. Raises :class:`PolicyError`."""
+        """Return the class of a key placement policy, compiled and checked on first use.
+
+        Raises :class:`PolicyError`.
+        """
         cls = self._classes.get(policy)
         if cls is None:
             cls = self._classes[policy] = self._load(policy)
         return _bounded(self._classes, policy, RINGS_KEPT_MAX, cls)
 
     def ring(self, policy: PolicySource | None, spec: RingSpec, nodes: Mapping[str, float], *, own: bool) -> Placement:
-        """Return the cached placement of ``nodes``. ``own`` forces :class:`HashRing`, ignoring policy and default."""
+        """Return the mapping from keys to ``nodes`` (a placement), from the cache or newly built.
+
+        ``own`` forces the built-in :class:`HashRing`, ignoring ``policy`` and the cache's default class.
+        """
         key = (policy, own, spec, tuple(nodes.items()))
         placement = self._rings.get(key)
         if placement is None:
@@ -112,11 +118,11 @@ class RingCache:
         return _bounded(self._rings, key, RINGS_KEPT_MAX, placement)
 
     def known(self, cluster: str, epoch: int, digest: int) -> View | None:
-        """Return the cached view with this cluster name, epoch and digest, or None if there is none."""
+        """Return the cached membership view with this cluster name, epoch and digest, or None if there is none."""
         return self._views.get((cluster, epoch, digest))
 
     def share(self, view: View) -> View:
-        """Intern a view: return the single cached object that represents all views equal to it."""
+        """Intern a membership view: return the single cached object that represents all views equal to it."""
         key = (view.cluster, view.epoch, view.digest)
         shared = self._views.get(key)
         if shared is None:
@@ -163,11 +169,11 @@ class View:
     """The membership of the cluster at one epoch.
 
     ``members`` maps names to records, sorted by name and including members that have left. ``rings`` maps ring names to
-    their parameters. ``policy`` is the placement of the global ring, or ``None`` for the default. ``master`` is the
-    leader of the masters' group that committed the event that produced this view, and ``term`` is its Raft term; they
-    are ``None`` and 0 before the first event. ``founders`` holds the initial members of the shards' groups; it is empty
-    until the first node is online and never changes afterwards. ``cache`` is passed from view to view and is ignored in
-    comparisons.
+    their parameters. ``policy`` is the key placement policy of the global (main) hash ring, or ``None`` for the
+    default. ``master`` is the leader of the membership Raft group who committed the event that produced this view, and
+    ``term`` is its Raft term; they are ``None`` and 0 before the first event. ``founders`` holds the initial members of
+    the shards' Raft groups; it is empty until the first node is online and never changes afterwards. ``cache`` is
+    passed from view to view and is ignored in comparisons.
     """
 
     cluster: str
@@ -189,7 +195,10 @@ class View:
 
     @property
     def version(self) -> tuple[int, int]:
-        """The pair (epoch, digest). Within one history a greater pair is later, and equal pairs mean equal views."""
+        """The pair (epoch, digest): the number of this membership view, and a hash of its history.
+
+        Within one history a greater pair is later, and equal pairs mean equal views.
+        """
         return self.epoch, self.digest
 
     @property
@@ -224,10 +233,11 @@ class View:
         return tuple(name for name, member in self.members.items() if member.state in states)
 
     def ring(self, name: str = GLOBAL_RING) -> Placement:
-        """Return the placement over the online members of the named ring, building it on first use.
+        """Return the named hash ring's placement (mapping from keys to online members), building it on first use.
 
         Raises :class:`NotFound` for an unknown ring and :class:`PolicyError` if a user-defined placement fails. The
-        policy applies only to the global ring, so that a bug in it cannot depose the master.
+        policy applies only to the global ring, so that a bug in it cannot depose the leader of the membership Raft
+        group.
         """
         placement: Placement | None = self._memo.get(f"ring {name}")
         if placement is None:
@@ -246,10 +256,11 @@ class View:
     def with_members(
         self, changes: Iterable[Member], *, policy: PolicySource | None = None, digest: int = 0, **fields: Any
     ) -> View:
-        """Return the view of the next epoch, with the member records ``changes`` merged in order.
+        """Return the membership view of the next epoch, with the member records ``changes`` merged in order.
 
-        Illegal changes are skipped, identically on all nodes. ``policy`` is the new placement: ``None`` keeps the
-        current one, and :data:`DEFAULT_POLICY` restores the default. ``fields`` sets other fields of the view.
+        Illegal changes are skipped, identically on all nodes. ``policy`` is the new key placement policy: ``None``
+        keeps the current one, and :data:`DEFAULT_POLICY` restores the default. ``fields`` sets other fields of the
+        view.
         """
         members = dict(self.members)
         next_policy = self.policy if policy is None else policy
@@ -280,7 +291,7 @@ class View:
 
     @classmethod
     def from_wire(cls, wire: Any, cache: RingCache | None = None) -> View:
-        """Deserialize a view, or return the equal one from ``cache``.
+        """Deserialize a membership view, or return the equal one from ``cache``.
 
         Raises ``NotSupported`` for another format version, and ``ValueError`` for anything else that :meth:`to_wire`
         did not produce.
@@ -327,7 +338,7 @@ class View:
 
 
 def changes_between(old: View, new: View) -> tuple[MemberChange, ...]:
-    """Return the member changes between two views, sorted by name. Intermediate states are not reported."""
+    """Return the member changes between two membership views, sorted by name. Intermediate states are not reported."""
     return tuple(
         MemberChange(old.members.get(name), member)
         for name, member in new.members.items()
@@ -336,12 +347,16 @@ def changes_between(old: View, new: View) -> tuple[MemberChange, ...]:
 
 
 def shard_key(shard: int) -> bytes:
-    """Return the ring key of a shard. The owners of this key hold the shard's replicas."""
+    """Return the key under which a shard is placed on the hash ring.
+
+    The owners of this key hold the shard's replicas.
+    """
     return b"shard:%d" % shard
 
 
 def initial_shard_members(view: View, shards: int) -> Founders:
-    """Choose the initial members of each shard's Raft group: the shard's owners on the global ring of this view.
+    """Choose the initial members of each shard's Raft group: the shard's owners on the main hash ring of this
+    membership view.
 
     ``shards`` is the number of shards. If a user-defined placement raises, the default ring is used instead, so that
     the cluster can still bootstrap.

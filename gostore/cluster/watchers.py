@@ -18,7 +18,10 @@ MemberWatcher = Callable[[MemberChange, View], None]
 
 
 class Watchers:
-    """One node's registry of view-change callbacks. If one raises, ``report`` gets the error and the rest still run."""
+    """One node's registry of callbacks for membership changes.
+
+    If one raises, ``report`` gets the error and the rest still run.
+    """
 
     def __init__(self, report: Callable[[BaseException], None]) -> None:
         self._report = report
@@ -26,7 +29,10 @@ class Watchers:
         self._next = 0
 
     def watch(self, callback: Watcher) -> Callable[[], None]:
-        """Call ``callback`` on every view change from now on. Return a function that unsubscribes it."""
+        """Call ``callback`` on every change of the membership view from now on.
+
+        Return a function that unsubscribes it.
+        """
         self._next += 1
         key = self._next
         self._watchers[key] = callback

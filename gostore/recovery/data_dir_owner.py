@@ -1,9 +1,9 @@
 """Check which node owns a data directory, because a node started on another node's directory would delete its data.
 
 A replica is identified by a node's name and the disk ID ("mark") of its directory (:func:`gostore.cluster.replica_of`).
-The directory of n3 started under the name n2 is therefore a replica that no group knows. It would conclude that it had
-been removed, and clear its logs. Before that can happen, the view saved in the directory shows which node the disk ID
-belongs to.
+The directory of n3 started under the name n2 is therefore a replica that no Raft group knows. It would conclude that it
+had been removed, and clear its logs. Before that can happen, the membership view saved in the directory shows which
+node the disk ID belongs to.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def refuse_other_owner(env: Env, saved: View | None, data_dir: str) -> None:
     """Raise :class:`ConfigError` if ``data_dir`` holds the data of another node.
 
     The directory of a node that has permanently left is accepted, because that node handed over its data first.
-    ``saved`` is the last view stored in the directory, in which such a node still appears as leaving.
+    ``saved`` is the last membership view stored in the directory, in which such a node still appears as leaving.
     """
     owner = other_owner(saved, env.name, read_disk_id(env))
     if owner is not None and owner.state is not NodeState.LEFT and not env.disk.exists(LEFT):

@@ -1,6 +1,6 @@
 """Fencing after a quorum-loss recovery: isolates the nodes that took part in the recovery from those that did not.
 
-After an unsafe recovery (:mod:`gostore.recovery.quorum_loss`), a single replica decides for a group in place of a
+After an unsafe recovery (:mod:`gostore.recovery.quorum_loss`), a single replica decides for a Raft group in place of a
 majority. If the lost nodes returned with their logs and votes, they could form a majority without it, which would give
 two leaders and two histories (split brain). The recovery therefore creates a *new cluster secret*, so that neither side
 can read the other's packets.
@@ -35,8 +35,8 @@ _SECRET: Final = re.compile(r"recovered-([0-9a-f]{16})-[0-9a-f]{32}")
 class Fence:
     """The record of a quorum-loss recovery, stored in the data directory of each node that may run after it.
 
-    ``id`` identifies the recovery, ``groups`` names the groups that it reduced to one voter, and ``lost`` names the
-    nodes that it declared lost.
+    ``id`` identifies the recovery, ``groups`` names the Raft groups that it reduced to one voter, and ``lost`` names
+    the nodes that it declared lost.
     """
 
     id: str
@@ -49,12 +49,17 @@ def new_id(rng: Rng) -> str:
 
 
 def new_secret(identity: str, token: str) -> str:
-    """Return the cluster secret to use after the recovery ``identity``. ``token`` is 32 unguessable hex digits."""
+    """Return the cluster secret to use after the quorum-loss recovery with the ID ``identity``.
+
+    ``token`` is 32 unguessable hex digits.
+    """
     return f"recovered-{identity}-{token}"
 
 
 def id_of(secret: str) -> str | None:
-    """Return the recovery ID contained in a cluster secret, or None if the secret does not come from a recovery."""
+    """Return the ID of the quorum-loss recovery contained in a cluster secret, or None if the secret does not come from
+    a recovery.
+    """
     match = _SECRET.fullmatch(secret)
     return match[1] if match else None
 

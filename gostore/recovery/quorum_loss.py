@@ -7,9 +7,10 @@ A Raft group that has lost its majority cannot commit anything, and rightly so: 
 the others acknowledged. If the lost nodes will never return, an operator may declare the surviving data authoritative.
 The recovery works on the data directories of all surviving nodes while none of them is running:
 
-1. For each group (the masters' and each shard's), find the survivor with the most up-to-date log (highest last term,
-   then index). By the log matching and leader completeness properties, it has every entry that any survivor knows to be
-   committed. Any further entries that the lost majority acknowledged are gone, and their number is unknown.
+1. For each Raft group (that of the masters, which replicates the membership, and each shard's), find the survivor with
+   the most up-to-date log (highest last term, then index). By the log matching and leader completeness properties, it
+   has every entry that any survivor knows to be committed. Any further entries that the lost majority acknowledged are
+   gone, and their number is unknown.
 2. Leave a group unchanged if a majority of its voters survives.
 3. Otherwise, append a configuration with that survivor as the only voter to its log, in a term far above all known
    terms. When the node starts, it elects itself and commits its whole log, and replicas are then rebalanced as usual
@@ -57,7 +58,7 @@ TERMS_JUMP: Final = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class SurvivorState:
-    """The Raft state of one surviving replica of one group, as read from its log.
+    """The Raft state of one surviving replica of one Raft group, as read from its log.
 
     ``replica`` is its name in the group (see :func:`gostore.cluster.replica_of`). ``configuration`` is ``NOBODY`` if
     the replica knows nothing about the group yet.
@@ -76,7 +77,7 @@ class SurvivorState:
 
 @dataclass(frozen=True, slots=True)
 class GroupRepair:
-    """The planned recovery of one group that has lost its majority: ``survivor`` becomes its only voter.
+    """The planned recovery of one Raft group that has lost its majority: ``survivor`` becomes its only voter.
 
     ``survivor`` is None if no surviving node has data of the group. ``voters`` lists all previous voters, and ``lost``
     those that are gone. ``last`` is the last entry that is kept, and ``term`` is the new term.
@@ -104,9 +105,9 @@ class GroupRepair:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The plan of a quorum-loss recovery: which groups must be repaired, and from which surviving nodes.
+    """The plan of a quorum-loss recovery: which Raft groups must be repaired, and from which surviving nodes.
 
-    ``view`` is the newest view of any survivor. ``healthy`` names the groups that still have a majority.
+    ``view`` is the newest membership view of any survivor. ``healthy`` names the groups that still have a majority.
     ``interrupted`` is the ID of an unfinished earlier recovery, if there is one.
     """
 
@@ -119,7 +120,7 @@ class Plan:
 
     @property
     def empty(self) -> tuple[GroupRepair, ...]:
-        """The repairs of shards of which no surviving node has any data."""
+        """The planned quorum-loss repairs of those shards of which no surviving node has any data."""
         return tuple(repair for repair in self.repairs if repair.survivor is None and repair.number != MASTERS_GROUP)
 
 
@@ -165,7 +166,7 @@ async def open_stopped_nodes(
 async def examine(
     envs: Mapping[str, Env], wals: Mapping[str, Wal], lost: Sequence[str], *, cluster: str, secret: str
 ) -> Plan:
-    """Inspect the survivors' logs and return the recovery plan, without applying it.
+    """Inspect the surviving nodes' logs and return the plan for recovering from quorum loss, without applying it.
 
     ``secret`` is the secret with which the cluster last ran. Raises ``BadRequest`` if there is nothing to recover, or
     if a voter is neither among the survivors nor declared lost. Raises ``NotSupported`` if the cluster uses a
@@ -205,7 +206,7 @@ async def examine(
 async def perform(
     plan: Plan, envs: Mapping[str, Env], wals: Mapping[str, Wal], *, accept_empty_shards: bool = False
 ) -> str:
-    """Apply a recovery plan to the survivors' logs, and return the recovery's ID.
+    """Apply a quorum-loss recovery plan to the surviving nodes' logs, and return the recovery's ID.
 
     The cluster's new secret is derived from this ID (:mod:`gostore.recovery.fence`). Raises ``BadRequest`` if whole
     shards are lost and ``accept_empty_shards`` is not set.
@@ -271,7 +272,7 @@ def _groups(view: View) -> list[tuple[int, str, tuple[str, ...]]]:
 
 
 def _standing(replica: str, wal: Wal, number: int, founders: tuple[str, ...]) -> SurvivorState | None:
-    """Read a replica's Raft state for the group ``number`` from its log.
+    """Read a replica's Raft state for the Raft group numbered ``number`` from its log.
 
     Returns None if the node has no records of the group and is not one of its initial members.
     """
@@ -301,7 +302,7 @@ def _judge(
     survivors: tuple[str, ...],
     lost: tuple[str, ...],
 ) -> GroupRepair | None:
-    """Plan the repair of one group, or return None if a majority of its voters survives.
+    """Plan the quorum-loss repair of one Raft group, or return None if a majority of its voters survives.
 
     ``members`` lists the members of the cluster. Raises ``BadRequest`` if a relevant node is neither a survivor nor
     declared lost.
@@ -331,7 +332,8 @@ def _judge(
 
 
 def _begin_masters(journal: ReplicaJournal, repair: GroupRepair, only: Configuration, view: View) -> None:
-    """Replace a survivor's log of the Raft group that replicates the membership with a snapshot of ``view``.
+    """Replace a surviving node's log of the Raft group that replicates the membership with a snapshot of the membership
+    view ``view``.
 
     The snapshot is installed as if a leader had sent it.
     """
@@ -372,7 +374,7 @@ def _view_of_masters(journal: ReplicaJournal, cluster: str, cache: RingCache) ->
 
 
 def _without(view: View, lost: Iterable[str], master: str, term: int) -> View:
-    """Return the view of the next epoch, in which the ``lost`` nodes have permanently left the cluster."""
+    """Return the membership view of the next epoch, in which the ``lost`` nodes have permanently left the cluster."""
     changes = []
     for name in lost:
         member = view.members[name]

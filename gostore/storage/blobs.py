@@ -332,7 +332,9 @@ class BlobStore:
             await file.sync()
 
     def _leave_room(self, size: int) -> None:
-        """Raise ``Unavailable`` if storing ``size`` more bytes would use disk space that is reserved for the log."""
+        """Raise ``Unavailable`` if storing ``size`` more bytes would use disk space that is reserved for the
+        write-ahead log.
+        """
         spare = self._env.disk.spare_bytes()
         if spare is None:
             return
@@ -376,7 +378,10 @@ class BlobStore:
         return Unavailable(f"the disk of {self._env.name} is full{but}: free space or store elsewhere", full=True)
 
     def _undo(self, key: str) -> None:
-        """Delete the files of a failed put, so that the disk matches the index. An existing corrupt copy is kept."""
+        """Delete the files of a blob whose put failed, so that the disk matches the in-memory index.
+
+        An existing corrupt copy is kept.
+        """
         path = self._path(key)
         for name in (path + _TEMPORARY, *([path] if key not in self._sizes else [])):
             with contextlib.suppress(OSError):

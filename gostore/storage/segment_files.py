@@ -29,7 +29,9 @@ class SegmentFiles:
         return f"{self._directory}/{number:010d}.wal"
 
     async def find(self) -> list[int]:
-        """Return the numbers of the existing segments in ascending order, and delete an unfinished segment file."""
+        """Return the numbers of the write-ahead log's existing segment files in ascending order, and delete an
+        unfinished segment file.
+        """
         self._disk.mkdir(self._directory)
         names = self._disk.listdir(self._directory)
         if _TEMPORARY in names:
@@ -43,20 +45,26 @@ class SegmentFiles:
         return numbers
 
     def open(self, number: int) -> File:
-        """Return the cached, shared handle of a segment. Opening other segments may evict and close it."""
+        """Return the cached, shared handle of a segment file of the write-ahead log.
+
+        Opening other segments may evict and close it.
+        """
         file = self._handles.pop(number, None) or self._disk.open(self.name(number))
         self._keep(number, file)
         return file
 
     def open_own(self, number: int) -> File:
-        """Open a separate handle for a segment, outside the cache. The caller must close it."""
+        """Open a separate handle for a segment file of the write-ahead log, outside the cache.
+
+        The caller must close it.
+        """
         return self._disk.open(self.name(number))
 
     async def create(self, number: int, mark: int, outlines: list[RawRecord]) -> SegmentHeader:
-        """Create the next segment file and return its header.
+        """Create the write-ahead log's next segment file and return the file's header.
 
-        The file is renamed to its final name only after its header and its outline records (a summary of each group's
-        earlier entries) are durable. Raises ``OSError``.
+        The file is renamed to its final name only after its header and its outline records (a summary of each
+        replication group's earlier entries) are durable. Raises ``OSError``.
         """
         temporary = f"{self._directory}/{_TEMPORARY}"
         start = wal_format.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)

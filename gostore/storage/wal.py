@@ -1,4 +1,5 @@
-"""The write-ahead log of a node: one log shared by many groups, with group commit (one fdatasync for all waiters).
+"""The write-ahead log of a node: one log shared by many replication groups (such as Raft groups), with group commit
+(one fdatasync for all waiters).
 
 Theory of operation
 ===================
@@ -72,7 +73,7 @@ SyncCallback = Callable[[Unavailable | None], None]
 
 
 class Record(NamedTuple):
-    """One log entry of a group, as it was appended to the write-ahead log."""
+    """One log entry of a replication group, as it was appended to the write-ahead log."""
 
     group: int
     term: int
@@ -96,7 +97,7 @@ class _Segment:
 
 
 class Wal:
-    """A write-ahead log that stores the entries of many groups and syncs them with group commit.
+    """A write-ahead log that stores the entries of many replication groups and syncs them with group commit.
 
     Create it with :meth:`open`. The indices within a group are consecutive. The log does not interpret terms or kinds.
     """
@@ -209,7 +210,9 @@ class Wal:
         self._statistics["torn_bytes"] += scan.torn
 
     async def _end_tail(self) -> None:
-        """Truncate a torn tail from the last segment, then write a sync marker for the remaining records."""
+        """Truncate a torn tail from the log's last segment file, then write a marker that records that the remaining
+        records are durable.
+        """
         file, size = self._current_file(), self._current.size
         if file.size() > size:
             file.truncate(size)
@@ -221,10 +224,11 @@ class Wal:
     # appending
 
     def append(self, group: int, term: int, index: int, payload: bytes, kind: int = 0) -> None:
-        """Append an entry. It is durable after the next :meth:`sync`. A group's first entry may have any index.
+        """Append an entry to a replication group's log.
 
-        Raises ``ValueError`` if ``index`` is not the next index, ``TooLarge`` for an oversized payload, and
-        ``Unavailable`` if the write buffer is full or the log has failed. In each case nothing is appended.
+        It is durable after the next :meth:`sync`. A group's first entry may have any index. Raises ``ValueError`` if
+        ``index`` is not the next index, ``TooLarge`` for an oversized payload, and ``Unavailable`` if the write buffer
+        is full or the log has failed. In each case nothing is appended.
         """
         size_max = self._config.record_size_bytes_max
         if len(payload) > size_max:
@@ -234,8 +238,8 @@ class Wal:
     def append_all(self, group: int, index: int, entries: Sequence[tuple[int, int, bytes]]) -> None:
         """Append several ``(term, kind, payload)`` entries starting at ``index``: all of them, or none if it raises.
 
-        The record size limit does not apply: a node must store the entries that its group has accepted, whatever its
-        own settings are.
+        The record size limit does not apply: a node must store the entries that its replication group has accepted,
+        whatever its own settings are.
         """
         size = 0
         for term, kind, payload in entries:
@@ -252,7 +256,7 @@ class Wal:
         self._buffer_size += size
 
     def truncate_suffix(self, group: int, index: int) -> None:
-        """Discard the group's entries from ``index`` onwards. This is durable after the next :meth:`sync`.
+        """Discard the replication group's entries from ``index`` onwards. This is durable after the next :meth:`sync`.
 
         Raises ``ValueError`` if ``index`` is below the first index, and ``Unavailable`` like :meth:`append`.
         """
@@ -267,10 +271,10 @@ class Wal:
         self._garbage.set()
 
     def truncate_prefix(self, group: int, index: int) -> None:
-        """Discard the entries below ``index``, which a snapshot covers. This is durable after the next :meth:`sync`.
+        """Discard a replication group's entries below ``index``, which a snapshot covers.
 
-        An ``index`` past the end discards all entries and becomes the index of the next entry. Raises ``Unavailable``
-        like :meth:`append`.
+        This is durable after the next :meth:`sync`. An ``index`` past the end discards all entries and becomes the
+        index of the next entry. Raises ``Unavailable`` like :meth:`append`.
         """
         _check_range(group, 0, index, 0)
         entries = self._index.groups.get(group)
@@ -318,7 +322,10 @@ class Wal:
             self._dirty.set()
 
     def _check_room(self, length: int) -> None:
-        """Raise ``Unavailable`` if the log has failed or the write buffer has no space for ``length`` more bytes."""
+        """Raise ``Unavailable`` if the log has failed or the write buffer has no space for ``length`` more bytes.
+
+        An empty buffer accepts a record of any size.
+        """
         if self._failed is not None:
             raise self._unusable()
         if self._buffer and self._buffer_size + RECORD_SIZE_BYTES + length > PENDING_SIZE_BYTES_MAX:
@@ -371,7 +378,10 @@ class Wal:
                 self._waiting.popleft()[1](self._unusable(definite=False))
 
     async def _flush(self) -> None:
-        """Write the buffer as one batch, sync it and wake the waiting callers. Rotate the segment if it is full."""
+        """Write the buffer as one batch, sync it and wake the waiting callers.
+
+        Start a new segment file if the current one is full.
+        """
         segment = self._current
         # Records appended during the write go after this batch in the buffer. The batch stays readable in the buffer
         # until the write completes.
@@ -432,7 +442,10 @@ class Wal:
         self._buffer_size -= size
 
     def _on_idle(self) -> None:
-        """Handle the idle timer: have the flusher write a sync marker, or restart the timer after a newer write."""
+        """Request a sync marker once the log has been idle, or restart the idle timer after a newer write.
+
+        A sync marker is a record that tells recovery that all earlier records were durable.
+        """
         loop, due_s = self._loop, self._flushed_s + NOTE_AFTER_S
         self._note_timer = None
         if loop.time() < due_s:
@@ -463,17 +476,23 @@ class Wal:
     # reading
 
     def first_index(self, group: int) -> int:
-        """Return the group's oldest index. For an empty group this is :meth:`last_index` + 1 (1 if never used)."""
+        """Return the replication group's oldest index.
+
+        For an empty group this is :meth:`last_index` + 1 (1 if never used).
+        """
         entries = self._index.groups.get(group)
         return 1 if entries is None else entries.first
 
     def last_index(self, group: int) -> int:
-        """Return the group's newest index. For an empty group this is :meth:`first_index` - 1 (0 if never used)."""
+        """Return the replication group's newest index.
+
+        For an empty group this is :meth:`first_index` - 1 (0 if never used).
+        """
         entries = self._index.groups.get(group)
         return 0 if entries is None else entries.next - 1
 
     def groups(self) -> list[int]:
-        """Return the sorted numbers of all groups that were ever used."""
+        """Return the sorted numbers of all replication groups that were ever used."""
         return sorted(self._index.groups)
 
     def term(self, group: int, index: int) -> int:
@@ -490,7 +509,7 @@ class Wal:
         return self._decode(number, offset, self._read(number, offset, RECORD_SIZE_BYTES + entries.length(index)))
 
     def records(self, group: int, start: int | None = None) -> Iterator[Record]:
-        """Yield a group's entries in order from index ``start``, whether or not they are synced.
+        """Yield a replication group's entries in order from index ``start``, whether or not they are synced.
 
         The log may change during iteration: dropped entries are skipped and newly appended ones are included. Raises
         ``Corrupt`` like :meth:`entry`.
@@ -578,7 +597,7 @@ class Wal:
             return  # the flusher has reported the reason
 
     def _victim(self) -> _Segment | None:
-        """Return the oldest segment if the cleaner should delete it, otherwise None."""
+        """Return the log's oldest segment file if it should now be deleted to reclaim space, otherwise None."""
         oldest = next(iter(self._segments.values()))
         if oldest is self._current:
             return None

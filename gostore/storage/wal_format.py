@@ -158,9 +158,10 @@ def record_header(mark: int, offset: int, synced: int, record: RawRecord) -> byt
 
 
 def record_at(head: SegmentHeader, offset: int, data: bytes | memoryview, at: int = 0) -> RawRecord | None:
-    """Decode the record stored at ``offset`` in its segment. Return ``None`` if it is invalid.
+    """Decode the record stored at ``offset`` in its segment file of the write-ahead log.
 
-    The record's bytes start at position ``at`` of ``data``, which may extend beyond the record.
+    Return ``None`` if it is invalid. The record's bytes start at position ``at`` of ``data``, which may extend beyond
+    the record.
     """
     end = at + RECORD_SIZE_BYTES
     if len(data) < end:
@@ -178,7 +179,8 @@ def record_at(head: SegmentHeader, offset: int, data: bytes | memoryview, at: in
 
 
 class Scan:
-    """An iterator over the ``(offset, record)`` pairs of one segment, which verifies checksums and detects a torn tail.
+    """An iterator over the ``(offset, record)`` pairs of one segment file of the write-ahead log, which verifies
+    checksums and detects a torn tail.
 
     A payload is valid only until the next record is requested. After iteration, ``end`` is the offset after the last
     valid record and ``torn`` is the number of bytes that follow it. ``last`` means that no later segment exists.
@@ -241,7 +243,9 @@ class Scan:
         self.torn = self._size - offset
 
     def _witness(self) -> int | None:
-        """Return the offset of a later record that proves that the bytes at ``end`` had been synced, or None."""
+        """Return the offset of a later record that proves that the invalid bytes at ``end``, where the segment file's
+        valid records stop, had been synced, or None.
+        """
         mark = _CHECK.pack(self.head.mark)
         base = self.end + 1
         while base + RECORD_SIZE_BYTES <= self._size:

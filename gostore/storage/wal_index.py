@@ -1,4 +1,6 @@
-"""The in-memory index of the write-ahead log: which entries each group has, and where they are stored. No I/O.
+"""The in-memory index of the write-ahead log: which entries each replication group has, and where they are stored.
+
+No I/O.
 
 Each entry takes 12 bytes: 8 for its location and 4 for its length. Terms are run-length encoded, with one pair of
 numbers per leader change. Payloads stay on disk.
@@ -44,7 +46,9 @@ def decode_location(location: int) -> tuple[int, int]:
 
 
 class GroupIndex:
-    """The index of one group's log entries ``first`` to ``next - 1``: their locations, payload lengths and terms."""
+    """The index of one replication group's log entries ``first`` to ``next - 1``: their locations, payload lengths and
+    terms.
+    """
 
     __slots__ = ("_dropped", "_lengths", "_locations", "_starts", "_terms", "first")
 
@@ -84,8 +88,9 @@ class GroupIndex:
         self._lengths[slot] = length
 
     def settle(self, index: int, before: int, after: int) -> bool:
-        """Change the entry's location to ``after`` if it is currently ``before`` (compare-and-set). Return whether it
-        was.
+        """Change a log entry's location to ``after`` if it is currently ``before`` (compare-and-set).
+
+        Return whether it was.
         """
         slot = index - self.first + self._dropped
         if not self._dropped <= slot < len(self._locations) or self._locations[slot] != before:
@@ -135,14 +140,17 @@ class GroupIndex:
         return None
 
     def outline(self) -> bytes:
-        """Serialize the group's outline: its next index and run-length encoded terms, without entry locations."""
+        """Serialize a summary (*outline*) of the replication group's log: its next index and run-length encoded terms,
+        without entry locations.
+        """
         pairs = [(self.next, 0)]
         pairs += zip(self._starts, self._terms, strict=True)
         return b"".join(_PAIR.pack(*pair) for pair in pairs)
 
     @classmethod
     def from_outline(cls, first: int, outline: bytes | memoryview) -> GroupIndex:
-        """Build a group's index from a serialized summary of its entries, with every location set to :data:`MISSING`.
+        """Build a replication group's index from a serialized summary of its entries, with every location set to
+        :data:`MISSING`.
 
         Raises ``ValueError`` if ``outline`` is not valid output of :meth:`outline`.
         """
@@ -161,7 +169,7 @@ class GroupIndex:
 
 
 class LogIndex:
-    """The in-memory index of all groups in a write-ahead log.
+    """The in-memory index of all replication groups in a write-ahead log.
 
     ``live`` maps each segment number to the bytes of its entries that are still needed.
     """
@@ -171,12 +179,12 @@ class LogIndex:
         self.live: dict[int, int] = {}
 
     def find(self, group: int, index: int) -> GroupIndex | None:
-        """Return the group's index if it contains the entry ``index``, otherwise None."""
+        """Return the in-memory index of a replication group's log if it contains the entry ``index``, else None."""
         entries = self.groups.get(group)
         return entries if entries is not None and entries.first <= index < entries.next else None
 
     def append(self, group: int, term: int, index: int, length: int, location: int) -> None:
-        """Add an entry to the index of its group.
+        """Add an entry to the in-memory index of its replication group.
 
         The first entry of a group may have any index. After that, raises ``ValueError`` unless ``index`` is the next
         one.
@@ -234,9 +242,10 @@ class LogIndex:
         self._count(location, len(record.payload), 1)
 
     def replay(self, record: RawRecord, location: int, *, oldest: bool) -> None:
-        """Apply a record to the index during recovery. ``oldest`` is true if it comes from the oldest existing segment.
+        """Apply a write-ahead log record to the in-memory index during recovery.
 
-        Raises ``ValueError`` if the record is inconsistent with the preceding ones.
+        ``oldest`` is true if it comes from the oldest existing segment. Raises ``ValueError`` if the record is
+        inconsistent with the preceding ones.
         """
         type_, group, term, index, _, payload = record
         if type_ == wal_format.ENTRY:
@@ -256,7 +265,8 @@ class LogIndex:
             raise ValueError(f"there is no record type {type_}")
 
     def outlines(self) -> list[RawRecord]:
-        """Return one ``OUTLINE`` record per group, which summarizes the indices and terms of the group's entries.
+        """Return one ``OUTLINE`` record per replication group, which summarizes the indices and terms of the group's
+        entries.
 
         These records let recovery read a new segment without the earlier ones.
         """
@@ -266,7 +276,9 @@ class LogIndex:
         ]
 
     def missing(self) -> tuple[int, int] | None:
-        """Return ``(group, index)`` of an entry that should exist but that recovery has not found, or None."""
+        """Return ``(replication group, index)`` of a log entry that should exist but that recovery has not found, or
+        None.
+        """
         for group, entries in self.groups.items():
             if (index := entries.missing()) is not None:
                 return group, index

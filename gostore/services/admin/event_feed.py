@@ -1,4 +1,5 @@
-"""Stream a node's events to a remote journal in acknowledged batches, with a bounded buffer and detectable gaps.
+"""Stream a node's events to a remote journal (a testbed's collector of events) in acknowledged batches, with a bounded
+buffer and detectable gaps.
 
 Each batch carries the sequence numbers ``after`` and ``upto``. It contains all events of the subscribed categories with
 ``after < number <= upto``, except for ``sampled`` message events that the rate limit dropped. If the buffer overflows,
@@ -50,7 +51,8 @@ DELIVERY_TIMEOUT_S: Final = 2.0
 
 
 class Feed:
-    """One event subscription: buffers a node's events and delivers them in batches to a remote journal.
+    """One event subscription: buffers a node's events and delivers them in batches to a remote journal (a testbed's
+    collector of events).
 
     ``message_rate`` limits message events per second: 0 sends none, and a negative value sends all.
     """
@@ -108,7 +110,8 @@ class Feed:
         self.empty.clear()
 
     def _own(self, event: Event) -> bool:
-        """Return whether a message event was caused by a delivery to the journal or by its reply.
+        """Return whether a message event was caused by sending events to their remote collector (the journal), or by
+        its reply.
 
         Reporting such events would create an endless feedback loop.
         """
@@ -130,7 +133,9 @@ class Feed:
         return True
 
     async def run(self) -> None:
-        """Deliver batches of events until the journal has been unresponsive for ``SILENCE_S_MAX`` seconds."""
+        """Deliver batches of events until their remote collector (the journal) has been unresponsive for
+        ``SILENCE_S_MAX`` seconds.
+        """
         loop = asyncio.get_running_loop()
         heard_s, pause_s = loop.time(), BATCH_INTERVAL_S
         while loop.time() - heard_s < SILENCE_S_MAX:
@@ -167,7 +172,10 @@ class Feed:
         return True
 
     def _settle(self, upto: int) -> None:
-        """Remove the acknowledged events up to ``upto`` from the buffer. Newer events and gaps are preserved."""
+        """Remove the acknowledged events up to the sequence number ``upto`` from the buffer.
+
+        Newer events and gaps are preserved.
+        """
         while self._buffer and self._buffer[0].seq <= upto:
             self._buffer.popleft()
         self._after = max(self._after, upto)

@@ -116,7 +116,7 @@ class AdminService(ControlService):
 
     @remote
     async def ping(self, call: Call) -> dict[str, Any]:
-        """Return this node's name, incarnation and epoch, and whether it appears to be partitioned.
+        """Return this node's name, incarnation and membership epoch, and whether it appears to be partitioned.
 
         ``cut_off`` is true if this node suspects most members, so a client is better served by another node.
         """
@@ -131,7 +131,7 @@ class AdminService(ControlService):
     async def status(self, call: Call) -> Status:
         """Return this node's status report, without calling other nodes.
 
-        The keys are those of the cluster snapshot that the visualizations read.
+        The report is a dictionary with the keys that the cluster visualizations read.
         """
         view, db, fs = self._view, self._db.status(), self._fs.status()
         me = view.members.get(self._env.name)
@@ -289,11 +289,11 @@ class AdminService(ControlService):
 
     @remote
     async def install(self, call: Call, slot: str, policy: dict[str, Any] | None) -> dict[str, int]:
-        """Install a user's policy class on every node, or restore the default if ``policy`` is None. Return the
-        ``epoch`` of the change.
+        """Install a user's policy class on every node, or restore the default if ``policy`` is None.
 
-        ``slot`` names the replaceable component. Only ``placement`` can change at run time; any other raises
-        ``NotFound``. Raises ``BadRequest`` if ``policy`` is malformed, and ``PolicyError`` if its class is invalid.
+        Return the membership ``epoch`` of the change. ``slot`` names the replaceable component. Only ``placement`` can
+        change at run time; any other raises ``NotFound``. Raises ``BadRequest`` if ``policy`` is malformed, and
+        ``PolicyError`` if its class is invalid.
         """
         if slot != "placement":
             raise NotFound(f"slot {slot!r} cannot be changed while the cluster runs; `placement` can")

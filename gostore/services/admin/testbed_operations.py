@@ -1,4 +1,6 @@
-"""The control operations that a testbed needs on every kind of node: event subscriptions, link faults and shutdown."""
+"""The control operations that a testbed (the object that runs a cluster for a test or notebook) needs on every kind of
+node: event subscriptions, link faults and shutdown.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,7 @@ class ControlService:
     async def subscribe(
         self, call: Call, subscription: str, categories: list[Any], message_rate: float
     ) -> dict[str, Any]:
-        """Start streaming this node's events to the caller's ``journal`` service.
+        """Start streaming this node's events to the caller's ``journal`` service, which collects them.
 
         An existing ``subscription`` of the same name is replaced. ``message_rate`` limits message events per second: 0
         sends none, and a negative value sends all. Raises ``BadRequest`` for unknown categories.
@@ -57,7 +59,9 @@ class ControlService:
         self._end_feed((call.source, subscription))
 
     async def delivered(self, timeout_s: float) -> None:
-        """Wait until every subscriber has acknowledged all events so far, but at most ``timeout_s`` seconds."""
+        """Wait until every event subscriber has acknowledged all of this node's events so far, but at most
+        ``timeout_s`` seconds.
+        """
         try:
             async with asyncio.timeout(timeout_s):
                 for feed, _ in list(self._feeds.values()):

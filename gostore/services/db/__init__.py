@@ -1,4 +1,5 @@
-"""The database service: a sharded, replicated store of nested objects in containers, with transactions.
+"""The database service: a sharded, replicated store of nested objects in containers (key-value collections), with
+transactions.
 
 :mod:`gostore.services.db.service` has the remote functions, and :mod:`gostore.services.db.router` forwards requests to
 the leader of a shard. A shard (:mod:`gostore.services.db.shard`) is a state machine

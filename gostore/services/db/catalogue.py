@@ -153,9 +153,10 @@ class Catalogue:
         raise Conflict(f"the container {name!r} is being changed by others: try again")
 
     async def drop(self, name: str) -> None:
-        """Remove a container and all its contents. Raises ``NotFound``. If it fails midway, call it again.
+        """Remove a container (key-value collection) and all its contents.
 
-        Only the container found at the start is dropped, even if others drop it and create a new one meanwhile.
+        Raises ``NotFound``. If it fails midway, call it again. Only the container found at the start is dropped, even
+        if others drop it and create a new one meanwhile.
         """
         stored = await self._store.get(SYSTEM, name)
         if not stored.found:
@@ -163,7 +164,7 @@ class Catalogue:
         await self._drop_found(name, stored)
 
     async def complete_drops(self, begun: Callable[[], dict[str, int]]) -> None:
-        """Run forever, periodically completing container drops that were abandoned midway.
+        """Run forever, periodically completing the abandoned drops (deletions) of containers (key-value collections).
 
         ``begun`` returns the names and record versions of the containers that are marked as being dropped and whose
         records this node serves.
@@ -178,7 +179,10 @@ class Catalogue:
             before = now
 
     async def _complete(self, name: str) -> None:
-        """Finish dropping a container if it is still marked as being dropped. Another node may have done so."""
+        """Finish dropping a container (key-value collection) if it is still marked as being dropped.
+
+        Another node may have done so.
+        """
         stored = await self._store.get(SYSTEM, name)
         if stored.found and stored.value["dropping"]:
             await self._drop_found(name, stored)
@@ -197,7 +201,8 @@ class Catalogue:
         raise Conflict(f"the container {name!r} is being changed by others: try again", definite=False)
 
     async def _drop(self, name: str, container: Container, version: int) -> None:
-        """Mark a container as being dropped, remove it from all shards, and delete its catalogue record.
+        """Mark a container (key-value collection) as being dropped, remove it from all shards, and delete its catalogue
+        record.
 
         Raises ``Conflict`` if the record no longer has this ``version``. Errors after the marking are indefinite.
         """
@@ -217,18 +222,19 @@ class Catalogue:
             raise
 
     async def stage(self, staged: str, name: str, separator: str | None) -> None:
-        """Create a container under a temporary name, to be filled before :meth:`publish_staged` renames it to ``name``.
+        """Create a container (key-value collection) under a temporary name, to be filled before :meth:`publish_staged`
+        renames it to ``name``.
 
         ``staged`` must never have been used, because nodes cache a name's meaning until its container is dropped.
         """
         await self.create(staged, separator=separator, shown=name)
 
     async def publish_staged(self, names: Mapping[str, str], *, replace: bool) -> None:
-        """Rename staged containers (``names`` maps staged names to final names) in one transaction.
+        """Rename staged containers (key-value collections filled under temporary names) in one transaction.
 
-        If a final name is taken, the old container is dropped afterwards with ``replace``; otherwise ``AlreadyExists``
-        is raised. Raises ``NotFound`` for a container that is not, or no longer, staged. If it fails midway, call it
-        again.
+        ``names`` maps staged names to final names. If a final name is taken, the old container is dropped afterwards
+        with ``replace``; otherwise ``AlreadyExists`` is raised. Raises ``NotFound`` for a container that is not, or no
+        longer, staged. If it fails midway, call it again.
         """
         reads: list[PointRead] = []
         writes: list[Write] = []
@@ -272,7 +278,7 @@ class Catalogue:
     # Resolving names
 
     async def options(self) -> dict[str, dict[str, Any]]:
-        """Return the options of all containers, by name and in name order."""
+        """Return the options of all containers (key-value collections), by name and in name order."""
         return {container.name: container.options for container in await self._all()}
 
     async def _all(self) -> list[Container]:
@@ -285,11 +291,14 @@ class Catalogue:
         return containers
 
     def known(self, name: str) -> Container | None:
-        """Return the container record that this node has cached for a name, or None."""
+        """Return this node's cached record of the container (key-value collection) with this name, or None."""
         return _SYSTEM if name == SYSTEM else self._cache.get(name)
 
     def remember(self, name: str, record: VersionedValue) -> None:
-        """Cache a possibly stale catalogue record. It is used until a shard reports the container as dropped."""
+        """Cache a possibly stale record of a container (key-value collection).
+
+        It is used until a shard reports the container as dropped.
+        """
         if record.found and not (container := Container.from_value(name, record.value)).dropping:
             self._keep(container)
 
@@ -299,18 +308,21 @@ class Catalogue:
         self._cache[container.name] = container
 
     def forget(self, names: Iterable[str]) -> None:
-        """Evict these names from the cache, so that they are looked up again on their next use."""
+        """Evict these names of containers (key-value collections) from this node's cache, so that they are looked up
+        again on their next use.
+        """
         for name in names:
             self._cache.pop(name, None)
 
     async def run_with(
         self, names: Iterable[str], run: Callable[[dict[str, Container]], Awaitable[T]], *, reading: bool = False
     ) -> T:
-        """Resolve container names and call ``run`` with the records. Retry if a shard reports one as dropped.
+        """Resolve the names of containers (key-value collections), call ``run`` with their records, and return its
+        result.
 
-        That happens if the cached record is stale, or if the shard no longer remembers enough drops to tell a dropped
-        container from one that it has never seen. ``reading`` means that ``run`` has no side effects, so every failure
-        is definite.
+        The call is retried if a shard reports a container as dropped. That happens if the cached record is stale, or if
+        the shard no longer remembers enough drops to tell a dropped container from one that it has never seen.
+        ``reading`` means that ``run`` has no side effects, so every failure is definite.
         """
         distinct = tuple(dict.fromkeys(names))
         containers = {name: known for name in distinct if (known := self.known(name)) is not None}
@@ -357,7 +369,8 @@ class Catalogue:
         return await self._resolve(name)
 
     async def _admitted(self, name: str) -> Container:
-        """Register a container as existing in all shards, retrying after concurrent drops, and return its record.
+        """Register a container (key-value collection) as existing in all shards, retrying after concurrent drops, and
+        return its record.
 
         A shard that may have forgotten old drops accepts requests only for containers that were *admitted* in this way.
         """
@@ -371,10 +384,11 @@ class Catalogue:
         raise Unavailable(f"the container {name!r} cannot be admitted while others are being dropped: try again")
 
     async def _admit(self, name: str) -> Container:
-        """Make one attempt to register (*admit*) a container as existing in all shards, and return its record. Raises
-        ``Conflict`` after a concurrent drop.
+        """Make one attempt to register (*admit*) a container (key-value collection) as existing in all shards, and
+        return its record.
 
-        :mod:`gostore.services.db.dropped_containers` explains admission and the order of these steps.
+        Raises ``Conflict`` after a concurrent drop. :mod:`gostore.services.db.dropped_containers` explains admission
+        and the order of these steps.
         """
         shards, deadline_s = range(self._config.shards), self._router.deadline(None)
         drops = await self._router.each(shards, lambda shard: read_drops_version(self._router, shard, deadline_s))

@@ -68,7 +68,7 @@ AskAll = Callable[[str, list[Any], float], Awaitable[list[Any]]]
 
 @dataclass(slots=True)
 class Gate:
-    """The barrier at which a shard's new transactions wait while a backup takes its cut."""
+    """The barrier at which a shard's new transactions wait while a backup takes a consistent snapshot of all shards."""
 
     cut: str
     until_s: float
@@ -77,7 +77,7 @@ class Gate:
 
 @dataclass(slots=True)
 class _Pin:
-    """The objects of one shard at the instant at which it was pinned for a backup."""
+    """The objects of one shard at the instant at which a backup captured (*pinned*) them."""
 
     store: Store
     newest: int
@@ -112,13 +112,19 @@ class Pins:
         return pin is not None and pin.store is store and pin.newest == store.newest
 
     def containers(self, cut: str, shard: int) -> list[list[Any]]:
-        """Return [[physical name, object count], ...] for the containers of a pinned shard. Raises ``NotFound``."""
+        """Return [[physical name, object count], ...] for a shard's containers (key-value collections) in the backup
+        snapshot ``cut``.
+
+        Raises ``NotFound``.
+        """
         return [[container, len(keys)] for container, (keys, _) in self._pin(cut, shard).rows.items()]
 
     def page(self, cut: str, shard: int, container: str, place: int) -> list[Any]:
-        """Return a page of a pinned container's objects in key order, starting at the offset ``place``.
+        """Return a page of the objects of a container (key-value collection) in a backup snapshot, in key order,
+        starting at the offset ``place``.
 
-        The result is [[[key, packed value], ...], next offset or None]. Raises ``NotFound`` if the pin is gone.
+        The result is [[[key, packed value], ...], next offset or None]. Raises ``NotFound`` if the snapshot is no
+        longer kept.
         """
         keys, values = self._pin(cut, shard).rows.get(container, ([], []))
         page: list[list[Any]] = []
@@ -156,10 +162,10 @@ class Pins:
 
 
 async def take_cut(env: Env, ask_all: AskAll, name: str, deadline_s: float) -> tuple[str, list[list[Any]]]:
-    """Take a consistent cut across all shards. Return its name, and [node that keeps it, log index] for each shard.
+    """Take a consistent cut (a snapshot of all shards at one instant) for a backup.
 
-    ``name`` is the prefix of the cut's name and must be unique. Raises ``Unavailable`` (definite) if no attempt
-    succeeds in time.
+    Return its name, and [node that keeps it, log index] for each shard. ``name`` is the prefix of the cut's name and
+    must be unique. Raises ``Unavailable`` (definite) if no attempt succeeds in time.
     """
     loop = asyncio.get_running_loop()
     pause_s, why = PAUSE_S[0], "there was no time"

@@ -134,8 +134,8 @@ class Coordinator:
         """Apply backpressure: raise ``Unavailable`` if this shard coordinates too many unfinished transactions.
 
         The check is made here and not when ``begin`` is applied, because a replica of another release, or one that
-        replays an old log, would apply the same entry differently. The bound still holds, because only a driver decides
-        to commit.
+        replays an old log, would apply the same entry differently. The bound still holds, because only the task that
+        runs a transaction decides to commit.
         """
         if self._beginning + len(self._shard.machine.coordinated) < COORDINATED_MAX or not self._serves():
             return
@@ -229,7 +229,9 @@ class Coordinator:
         return vote
 
     async def _await_outcome(self, request: Any, transaction: str, deadline_s: float) -> Outcome:
-        """Wait for the outcome of a duplicate request, whose transaction is already in the log and has a driver."""
+        """Wait for the outcome of a duplicate request, whose transaction is already in the log and is being run by
+        another task.
+        """
         client, sequence, *_ = request
         while (outcome := self._shard.machine.outcome_of(client, sequence)) is not None and outcome[0] == "pending":
             decided = self._decided.setdefault(transaction, asyncio.Event())
@@ -243,7 +245,11 @@ class Coordinator:
     # Deciding
 
     def notice(self, what: str, transaction: Any, outcome: Outcome) -> None:
-        """React to a two-phase commit entry of the kind ``what`` that this shard has just applied."""
+        """React to a two-phase commit entry of the kind ``what`` that this shard has just applied.
+
+        A decision wakes its waiters, and is sent to the participants if no task runs the transaction. A newly prepared
+        transaction is watched in case it stays in doubt.
+        """
         if what == "decide":
             event = self._decided.pop(transaction, None)
             if event is not None:
@@ -254,7 +260,9 @@ class Coordinator:
             self._watch_doubts()
 
     def serving(self) -> None:
-        """Finish the transactions left by a predecessor or an earlier term, after this node became the leader."""
+        """Finish the cross-shard transactions left by an earlier leader or term, after this node became the shard's
+        leader.
+        """
         coordinated = self._shard.machine.coordinated
         for transaction in [name for name in self._telling if name not in coordinated]:
             self._telling.pop(transaction).ended.set()
@@ -280,7 +288,9 @@ class Coordinator:
             self._finish(transaction)
 
     async def _decide_undriven(self, transaction: str, deadline_s: float) -> Outcome:
-        """Abort the transaction unless it is already decided, and return the decision that is in force."""
+        """Abort a cross-shard transaction that no task is running, unless it is already decided, and return the
+        decision that is in force.
+        """
         entry = self._shard.machine.coordinated.get(transaction)
         pending = entry is not None and entry.committed is None
         outcome = await self._shard.propose(["decide", transaction, False], deadline_s)
@@ -302,7 +312,11 @@ class Coordinator:
         return self._shard.replication.role == "primary"
 
     def _finish(self, transaction: str) -> CommitNotification | None:
-        """Send a decision, then forget the transaction: an abort at once, a commit when all shards have executed it."""
+        """Start sending a two-phase commit decision to the participating shards.
+
+        The transaction's record is deleted at once after an abort, and after a commit when all shards have executed it.
+        Returns the progress of sending a commit, or None if there is nothing to wait for.
+        """
         entry = self._shard.machine.coordinated.get(transaction)
         if entry is None or entry.committed is None or transaction in self._ended:
             return None
@@ -328,7 +342,9 @@ class Coordinator:
             self._env.tasks.start(self._tell_shard(shard), name=f"db-decide-{self._shard.number}")
 
     async def _tell_shard(self, shard: int) -> None:
-        """Send the queued decisions to one shard, one at a time, while this node leads."""
+        """Send the queued two-phase commit decisions to one shard, one at a time, while this node leads the
+        coordinating shard.
+        """
         untold = self._untold[shard]
         pause_s = PAUSE_S[0]
         try:
@@ -361,7 +377,10 @@ class Coordinator:
             self._tellers[shard] -= 1
 
     async def _tell(self, shard: int, transaction: str, commit: bool) -> int | None:
-        """Send a decision to a shard. Return the version it wrote, 0 if it was already executed, or None on failure."""
+        """Send a two-phase commit decision to a participating shard.
+
+        Return the version it wrote, 0 if it was already executed, or None on failure.
+        """
         try:
             outcome = await self._shards.call(shard, "decide", [transaction, commit], self._now() + DECIDE_TIMEOUT_S)
             return int(outcome[2])
@@ -393,7 +412,8 @@ class Coordinator:
             self._env.tasks.start(self._forget_all(), name=f"db-forget-{self._shard.number}")
 
     async def _forget_all(self) -> None:
-        """Log ``forget`` for the finished transactions, in batches, while this node leads.
+        """Log ``forget`` commands, which delete the records of finished cross-shard transactions, in batches while this
+        node leads the shard.
 
         Only one such task runs, even if the log accepts no entries.
         """
@@ -429,8 +449,8 @@ class Coordinator:
         await asyncio.sleep(pause_s * self._env.rng.uniform(0.5, 1.0))
 
     async def decision(self, transaction: str, deadline_s: float) -> list[Any]:
-        """Answer a participant in doubt: ["pending"] while a task runs the transaction, else ["decided", commit,
-        index].
+        """Answer a shard that asks for a two-phase commit decision: ["pending"] while a task runs the transaction, else
+        ["decided", commit, index].
 
         The decision comes from the log. An undecided transaction that no task is running is aborted first.
         """
@@ -453,7 +473,11 @@ class Coordinator:
         return {name: entry.coordinator for name, entry in prepared.items() if name not in self._driven}
 
     async def _resolve_doubts(self) -> None:
-        """Ask the coordinators about transactions that stay in doubt for a whole round, while this node leads."""
+        """Ask the coordinators for the decisions on prepared transactions that stay undecided for a whole polling
+        interval.
+
+        This runs while this node leads the participating shard.
+        """
         before: dict[str, int] = {}
         try:
             while self._shard.machine.prepared and self._shard.replication.role in ("primary", "recovering"):

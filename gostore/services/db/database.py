@@ -190,7 +190,9 @@ class Database:
     async def scan_each(
         self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX
     ) -> list[Rows | None]:
-        """Scan several (prefix, start) ranges with one request per shard; see ``LocalKeyValue``."""
+        """Scan several (prefix, start) key ranges with one request per shard, and return a page or None for each; see
+        ``LocalKeyValue``.
+        """
         ranges = [(max(start, prefix), prefix_end(prefix)) for prefix, start in places]
         for start, _ in ranges:
             check_text("start", start, self._config.key_size_bytes_max + 4)
@@ -236,10 +238,10 @@ class Database:
     async def watched(self, container: str, key: str | None, prefix: str | None) -> list[Any]:
         """Return the starting point for a watch of a key or of a prefix.
 
-        The result is [the container's physical name, first key, end of the key range or None, [[shard, index, oldest
-        index from which changes are kept, leader], ...]]. Every later commit has a greater index. Raises ``NotFound``,
-        ``BadRequest``, ``NotSupported`` with the policy ``quorum``, and ``Unavailable`` if a shard has no working
-        leader.
+        The result is [the internal name of the container (key-value collection), first key, end of the key range or
+        None, [[shard, index, oldest index from which changes are kept, leader], ...]]. Every later commit has a greater
+        index. Raises ``NotFound``, ``BadRequest``, ``NotSupported`` with the policy ``quorum``, and ``Unavailable`` if
+        a shard has no working leader.
         """
         if self._config.replication == "quorum":
             raise NotSupported(
@@ -307,8 +309,8 @@ class Database:
         """Commit several independent transactions, and return for each the result or the error of :meth:`commit`.
 
         The transactions of one shard are batched into one request. This is only a fast path: :meth:`commit` handles
-        cross-shard transactions, containers that must be looked up, and retries. ``repeated`` means that some of these
-        request ids may have been sent before.
+        cross-shard transactions, containers (key-value collections) that must be looked up, and retries. ``repeated``
+        means that some of these request ids may have been sent before.
         """
         deadline_s = self._router.deadline(None)
         answers: dict[int, CommitResult | GoStoreError] = {}
@@ -379,7 +381,8 @@ class Database:
             await gather_tasks(self._env, "db-commits", work)
 
     def _parts_if_known(self, reads: Sequence[Read], writes: Sequence[Write]) -> list[list[Any]] | None:
-        """Validate a transaction and split it by shard, or return None if one of its containers is not cached.
+        """Validate a transaction and split it by shard, or return None if one of its containers (key-value collections)
+        is not cached.
 
         See :meth:`_parts` for the result and :meth:`_check` for the errors.
         """

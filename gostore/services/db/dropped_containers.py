@@ -1,4 +1,5 @@
-"""The protocol that lets a shard reject requests for dropped containers without remembering all of them.
+"""The protocol that lets a shard reject requests for dropped containers (key-value collections) without remembering all
+of them.
 
 A node may cache the meaning of a container's name indefinitely, so a shard must reject requests for a dropped
 container. Otherwise the node would keep using it while others use a new container with the same name. The shard

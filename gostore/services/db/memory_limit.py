@@ -64,7 +64,9 @@ class MemoryMonitor:
             await asyncio.sleep(min(max(LOOK_S, spare / GROWTH_BYTES_S), LOOK_S_MAX))
 
     def _spare_bytes(self) -> int | None:
-        """Return the bytes still available for objects: negative if this node is short, None if no limit is known."""
+        """Return the bytes still available for database objects: negative if this node is short of memory, None if no
+        limit is known.
+        """
         free, used = self._env.free_bytes(), self._env.memory_bytes()
         return free if free is None or used is None else free - max(SPARE_BYTES_MIN, used // SPARE_SHARE)
 

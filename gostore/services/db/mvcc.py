@@ -1,4 +1,5 @@
-"""The multi-version (MVCC) store of one shard: containers of sorted keys with serialized values, and a short history.
+"""The multi-version (MVCC) store of one shard: containers (key-value collections) of sorted keys with serialized
+values, and a short history.
 
 Every change carries the index of the log entry that made it. The version of an object is the index of its last change.
 Overwritten values are kept in one list per shard, oldest first, so that a transaction can keep reading the state at the
@@ -101,12 +102,17 @@ class Store:
         return sorted(self._containers)
 
     def rows(self, container: str) -> list[Row]:
-        """Return all current objects of a container, as a shallow copy that later changes do not affect."""
+        """Return all current objects of a container (key-value collection), as a shallow copy that later changes do not
+        affect.
+        """
         entries = self._containers.get(container, {})
         return [Row(key, stored.version, stored.packed) for key, stored in entries.items()]
 
     def columns(self, container: str) -> tuple[list[str], list[StoredValue]]:
-        """Return a container's keys and values as two parallel lists. This is ten times as fast as :meth:`rows`."""
+        """Return the keys and values of a container (key-value collection) as two parallel lists.
+
+        This is ten times as fast as :meth:`rows`.
+        """
         entries = self._containers.get(container, {})
         keys = list(entries)
         return keys, list(map(entries.__getitem__, keys))
@@ -150,9 +156,10 @@ class Store:
         self._remember(Change(index, prepared or index, container, key, previous), size)
 
     def drop(self, container: str, index: int) -> None:
-        """Remove a whole container. Afterwards, snapshots older than ``index`` can no longer be read.
+        """Remove a whole container (key-value collection).
 
-        The history is kept, so watches of other containers are not affected.
+        Afterwards, snapshots older than ``index`` can no longer be read. The history is kept, so watches of other
+        containers are not affected.
         """
         for key, stored in self._containers.pop(container, {}).items():
             self.objects -= 1
@@ -180,7 +187,10 @@ class Store:
         self._changes_size = size
 
     def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
-        """Return an object's current value, or its value at snapshot ``at``. Raises ``Conflict`` if that is gone."""
+        """Return an object's current value, or its value as of the log index ``at``.
+
+        Raises ``Conflict`` if the history no longer reaches back to that index.
+        """
         stored = self.current(container, key)
         if at is None:
             return stored
@@ -196,7 +206,8 @@ class Store:
         return stored if first is None else _replaced(first, at)
 
     def scan(self, container: str, start: str, end: str | None, at: int | None = None) -> Iterator[Row]:
-        """Yield the objects with ``start <= key < end`` in key order, from the current state or the snapshot ``at``.
+        """Yield the objects with ``start <= key < end`` in key order, from the current state or as of the log index
+        ``at``.
 
         Raises the same errors as :meth:`read`. The store must not be changed while the iterator is in use.
         """
@@ -229,8 +240,8 @@ class Store:
     def written(self, container: str, start: str, end: str | None, after: int) -> list[WrittenValue]:
         """Return the changes to the objects with ``start <= key < end`` after the index ``after``, in log order.
 
-        The result is the same on all replicas that still have this history. The container must not have been dropped.
-        Raises ``Compacted`` if part of the history is gone.
+        The result is the same on all replicas that still have this history. Their container (key-value collection) must
+        not have been dropped. Raises ``Compacted`` if part of the history is gone.
         """
         if after < self.history_floor:
             raise Compacted(

@@ -154,12 +154,14 @@ class RaftReplication:
 
     @property
     def primary(self) -> str | None:
-        """The leader known to this replica, or None if there is none or the view shows it as offline or removed."""
+        """The leader known to this replica, or None if there is none or the membership view shows it as offline or
+        removed.
+        """
         leader = self._group.leader
         return None if leader is None or self._is_gone(self._shard.view(), leader) else leader
 
     def _refer(self, error: NotOwner) -> NotOwner:
-        """Wake the Raft group and return ``error``, after a request for the leader reached this follower.
+        """Wake the shard's Raft group and return ``error``, after a request for the leader reached this follower.
 
         The group may be quiescent although its leader has failed.
         """
@@ -233,7 +235,7 @@ class RaftReplication:
                 self._look.set()
 
     async def _pause(self, pause_s: float) -> None:
-        """Wait for about ``pause_s`` seconds, or until the view or the group changes."""
+        """Wait for about ``pause_s`` seconds, or until the membership view or the shard's Raft group changes."""
         self._look.clear()
         try:
             async with asyncio.timeout(pause_s * self._shard.env.rng.uniform(0.5, 1.0)):
@@ -242,7 +244,10 @@ class RaftReplication:
             pass
 
     async def _place(self) -> bool:
-        """Take one step towards the ring's placement of the shard, if this node leads. Return whether to continue."""
+        """Take one step to move the shard's replicas and leadership to its owners on the hash ring, if this node leads.
+
+        Returns False if there is nothing left to do.
+        """
         raft, first = self._group, self._successor()
         if self._move() is None and (first is None or not raft.caught_up(first)):
             if first is None and not (raft.serves and raft.configuration.learners):
@@ -267,7 +272,7 @@ class RaftReplication:
         return move if move is not None and has_live_majority(view, move.voters) else None
 
     def _successor(self) -> str | None:
-        """Return the shard's first owner if the leadership should be transferred to it now, else None.
+        """Return the shard's first owner on the hash ring if the leadership should be transferred to it now, else None.
 
         That requires a stable configuration without learners, in which the owner is another online voter.
         """
@@ -284,7 +289,7 @@ class RaftReplication:
     # Deleting a removed replica
 
     def _holds(self) -> bool:
-        """Return whether this node has a copy of the shard or regards itself as a member of its group.
+        """Return whether this node has a copy of the shard or regards itself as a member of the shard's Raft group.
 
         An initial member may be replaced before it has any log entry.
         """
@@ -312,7 +317,8 @@ class RaftReplication:
             self._shard.env.tasks.start(self._retire(), name=f"db-retire-{self._shard.shard}")
 
     async def _retire(self) -> None:
-        """Poll the owners whether this replica was removed while it was away, and delete its copy if so.
+        """Poll the shard's owners on the hash ring to learn whether this replica was removed from the Raft group while
+        it was away, and delete its copy if so.
 
         Polling ends when the copy is deleted, or the node is an owner or the leader again.
         """
@@ -335,7 +341,8 @@ class RaftReplication:
             self._retiring = False
 
     async def _dismissed(self, name: str) -> bool:
-        """Ask the node ``name``, and return whether it leads a committed configuration that excludes this node.
+        """Ask the node ``name``, and return whether it leads the shard with a committed Raft configuration that
+        excludes this node.
 
         Its term may be lower than the local one, because a removed replica advances its own term independently.
         """

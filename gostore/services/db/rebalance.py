@@ -59,7 +59,7 @@ def next_move(
     online: Sequence[str],
     caught_up: Callable[[str], bool],
 ) -> Move | None:
-    """Return the next configuration change that the leader ``me`` should make to reach the voters ``planned``.
+    """Return the next Raft configuration change that the leader ``me`` should make to reach the voters ``planned``.
 
     Returns None if no change is needed or a learner is still catching up. Among outgoing voters, those that are down
     are removed first, and the leader last.

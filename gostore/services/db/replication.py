@@ -1,4 +1,5 @@
-"""The policy slot ``replication``: the interface of the protocol that keeps the logs of a shard's replicas equal.
+"""The extension point (policy slot) ``replication``: the interface of the protocol that keeps the logs of a shard's
+replicas equal.
 
 A policy is instantiated once per shard and node, and accesses the node only through a :class:`Group`. It orders
 payloads, makes them durable and replicates them. It passes *committed* payloads to the state machine in order and
@@ -35,7 +36,7 @@ class StateMachine(group.StateMachine, Protocol):
 
 @dataclass(slots=True)
 class Group:
-    """The context that a replication policy receives for one shard on one node.
+    """The context that a replication policy (a pluggable replication protocol) receives for one shard on one node.
 
     ``send(to, message, data, timeout_s)`` calls :meth:`Replication.handle` of the same shard on another node.
     ``view()`` returns this node's membership view, and ``owners(view)`` the shard's preference list in it. ``groups``
@@ -64,7 +65,7 @@ class Group:
 
 @dataclass(slots=True)
 class ShardStatus:
-    """The status of one replica of a shard, for the live view, statistics and tests.
+    """The status of one replica of a shard, for the live visualization, statistics and tests.
 
     ``settled`` means that the members are exactly the planned replicas and are up to date. ``generation`` increases
     with every new leader; with ``raft`` it is the term.
@@ -97,7 +98,9 @@ class ShardStatus:
 
 
 class Replication(Protocol):
-    """The interface that a replication policy implements for one replica of a shard (the slot ``replication``)."""
+    """The interface that a replication policy implements for one replica of a shard (the extension point
+    ``replication``).
+    """
 
     def __init__(self, group: Group) -> None: ...
 

@@ -60,7 +60,8 @@ class Router:
     """Sends requests to shard leaders, following redirects and retrying until a deadline.
 
     ``candidates(shard)`` returns the nodes to try, in order. ``serve`` handles a request on this node.
-    ``testimony(shard)`` returns the local replica's read confirmation, which is sent along with a read.
+    ``testimony(shard)`` returns the local replica's confirmation that it follows the leader, which is sent along with a
+    read to save the leader a round of heartbeats.
     """
 
     def __init__(
@@ -108,7 +109,9 @@ class Router:
         changed.set()
 
     def on_leader(self, shard: int, name: str) -> None:
-        """Record a shard's new leader, and retry the requests in flight to other nodes there immediately."""
+        """Record a shard's new leader, and immediately resend to it the shard's requests that are in flight to other
+        nodes.
+        """
         self._leaders[shard] = name
         for limit, target in list(self._asked.get(shard, {}).items()):
             if target != name and not limit.expired():
@@ -194,7 +197,7 @@ class Router:
         raise Unavailable(f"{where} cannot be served: {last.message}")
 
     def _choose(self, shard: int, turn: int) -> str | None:
-        """Return the node to try next: the cached leader if there is one, else the candidates in turn."""
+        """Return the node to try next for a shard: its cached leader if any, else its candidate nodes in turn."""
         known = self._leaders.get(shard)
         if known is not None:
             return known

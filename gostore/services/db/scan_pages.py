@@ -25,8 +25,8 @@ def rows_per_shard(limit: int, shards: int) -> int:
 def merge_pages(container: str, start: str, end: str | None, limit: int, answers: Mapping[int, Any]) -> Page:
     """Merge the shards' replies into one page in key order.
 
-    Each reply is [rows of (key, version, packed value), whether there are more, index]. The page's range reads record
-    that every shard was read up to the end of the page.
+    Each reply is [rows of (key, version, packed value), whether there are more, index]. The page also lists the key
+    ranges read, for transaction validation. They record that every shard was read up to the end of the page.
     """
     rows = sorted(
         (key, version, packed, shard) for shard, answer in answers.items() for key, version, packed in answer[0]

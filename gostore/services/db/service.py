@@ -73,8 +73,8 @@ class DbService:
     Register it with the endpoint. ``database`` is the key-value interface for other services on the same node.
 
     The constructor replays the log, which needs no cluster. It raises ``Corrupt`` if the log cannot be replayed, and
-    ``PolicyError`` for an invalid class in the slot ``replication``. It raises ``ConfigError`` if another policy wrote
-    the log, or if ``saved``, this node's last membership view, has a different number of shards.
+    ``PolicyError`` for an invalid class in the extension point ``replication``. It raises ``ConfigError`` if another
+    policy wrote the log, or if ``saved``, this node's last membership view, has a different number of shards.
     """
 
     def __init__(
@@ -173,7 +173,9 @@ class DbService:
             self._unwatch()
 
     def end_watches(self) -> None:
-        """Answer all watches with the changes so far, because this node is about to stop."""
+        """Answer all pending long polls for key changes (watches) with the changes so far, because this node is about
+        to stop.
+        """
         self._polls.end()
 
     # Membership changes
@@ -205,7 +207,9 @@ class DbService:
         return self._shards
 
     def _primary(self, shard: int) -> str | None:
-        """Return the node that serves a shard as far as this node knows, falling back to its first owner."""
+        """Return the node that serves a shard as far as this node knows, falling back to its first owner on the hash
+        ring.
+        """
         known = self._shards[shard].replication.primary or self._router.leader(shard)
         return known or next(iter(self._owners(self._cls.view, shard)), None)
 
@@ -222,7 +226,9 @@ class DbService:
         return b"" if group is None else group.read_confirmation()
 
     def _drops_begun(self) -> dict[str, int]:
-        """Return name -> record version of the containers being dropped whose catalogue records this node serves."""
+        """Return name -> record version of the containers (key-value collections) being dropped whose catalogue records
+        this node serves.
+        """
         served = [shard.machine.store for shard in self._shards if shard.replication.role == "primary"]
         rows = (row for store in served for row in store.rows(SYSTEM))
         return {row.key: row.version for row in rows if unpack(row.packed)["dropping"]}
@@ -303,7 +309,10 @@ class DbService:
 
     @remote
     async def create_container(self, call: Call, name: str, options: dict[str, Any] | None = None) -> None:
-        """Create a container. The ``options`` are ``separator`` (null or a string) and ``replication``."""
+        """Create a container (key-value collection).
+
+        The ``options`` are ``separator`` (null or a string) and ``replication``.
+        """
         remaining = dict(options or {})
         separator, replication = remaining.pop("separator", None), remaining.pop("replication", None)
         if remaining or not isinstance(separator, str | None) or not isinstance(replication, str | None):
@@ -322,9 +331,11 @@ class DbService:
 
     @remote
     async def route(self, call: Call, container: str) -> list[Any]:
-        """Return [the container's key separator, [the leader of each shard, or null]].
+        """Return the routing data of a container (key-value collection): [separator, [the leader of each shard, or
+        null]].
 
-        With this, a client can send requests directly to the leader and save a hop.
+        The separator ends the key prefix that determines a key's shard. With this, a client can send requests directly
+        to the leader and save a hop.
         """
         separator = await self.database.separator(container)
         return [separator, [None if self._all_serve else self._primary(shard.number) for shard in self._shards]]
@@ -341,7 +352,8 @@ class DbService:
     ) -> list[Any]:
         """Read an object or a path inside it, and return [value, version, found, shard, index].
 
-        ``snapshot`` is [[shard, index], ...]. ``consistency`` is "linearizable" or "stale".
+        ``snapshot`` gives the log index at which to read each shard, as [[shard, index], ...]. ``consistency`` is
+        "linearizable" or "stale".
         """
         accessors = path_from_wire(path or [])
         versioned = await self.database.get(
@@ -362,7 +374,8 @@ class DbService:
     ) -> list[Any]:
         """Scan a key range, and return one page: [[[key, value, version], ...], next_start, ranges, snapshot].
 
-        The snapshot is [[shard, index], ...].
+        ``ranges`` records the key ranges read, for transaction validation. ``snapshot`` gives the log index at which
+        each shard was read, as [[shard, index], ...].
         """
         page = await self.database.scan(
             container, prefix, start=start, end=end, limit=limit, snapshot=_snapshot(snapshot)
@@ -371,7 +384,9 @@ class DbService:
 
     @remote
     async def watch(self, call: Call, container: str, key: str | None = None, prefix: str | None = None) -> list[Any]:
-        """Return the starting point for a watch of a key or a prefix; see :meth:`Database.watched`."""
+        """Return the key range and the shards' log indices from which to watch a key or a prefix for changes; see
+        :meth:`Database.watched`.
+        """
         return await self.database.watched(container, key, prefix)
 
     @remote
@@ -381,7 +396,7 @@ class DbService:
         """Long-poll for new changes in the shards that this node serves; see :mod:`gostore.services.db.watches`.
 
         ``container``, ``start`` and ``end`` are those that :meth:`watch` returned. ``since`` is [[shard, index, skip],
-        ...].
+        ...]: the client has seen all changes up to the log index, and ``skip`` more.
         """
         if not 0 <= wait_s <= WAIT_S_MAX:
             raise BadRequest(f"wait_s = {wait_s}: allowed are values from 0 to {WAIT_S_MAX}")
@@ -431,7 +446,10 @@ class DbService:
 
     @remote
     async def run(self, call: Call, block: list[Any]) -> list[Any]:
-        """Execute a transaction block (:mod:`gostore.core.transaction_blocks`) and return its results."""
+        """Execute a transaction block, a list of operations that run as one transaction, and return its results.
+
+        See :mod:`gostore.core.transaction_blocks`.
+        """
         return await self.run_block(block)
 
     @remote
@@ -443,7 +461,10 @@ class DbService:
 
     @remote
     async def backup_begin(self, call: Call) -> list[Any]:
-        """Take a consistent cut for a backup. Return [its name, [[node that keeps it, index] for each shard]]."""
+        """Take a consistent cut (a snapshot of all shards at one instant) for a backup.
+
+        Return [its name, [[node that keeps it, index] for each shard]].
+        """
         self._cuts += 1
         name = f"{self._env.name}.{self._endpoint.incarnation}.{self._cuts}"
         deadline_s = self._router.deadline(None)
@@ -458,21 +479,22 @@ class DbService:
 
     @remote
     async def backup_rows(self, call: Call, cut: str, shard: int, container: str, place: int) -> list[Any]:
-        """Return a page of a container's objects in the backup snapshot ``cut``, from the offset ``place``: [[[key,
-        packed value], ...], next offset].
+        """Return a page of the objects of a container (key-value collection) in the backup snapshot ``cut``, from the
+        offset ``place``: [[[key, packed value], ...], next offset].
 
-        ``container`` is the physical name. The next offset is null after the last page.
+        ``container`` is the internal name. The next offset is null after the last page.
         """
         return self._pins.page(cut, shard, container, place)
 
     @remote
     async def backup_end(self, call: Call, cut: str) -> None:
-        """Release the state that this node keeps for a backup's cut."""
+        """Release the shard states that this node keeps for the backup snapshot named ``cut``."""
         self._pins.drop(cut)
 
     @remote
     async def stage_container(self, call: Call, staged: str, name: str, separator: str | None) -> None:
-        """Create a container under the temporary name ``staged``, to be filled and then renamed to ``name``.
+        """Create a container (key-value collection) under the temporary name ``staged``, to be filled and then renamed
+        to ``name``.
 
         ``staged`` must never have been used. :meth:`put_in_place` does the renaming.
         """
@@ -480,11 +502,17 @@ class DbService:
 
     @remote
     async def put_in_place(self, call: Call, names: dict[str, str], replace: bool) -> None:
-        """Atomically give staged containers their final names. ``names`` maps staged names to final names."""
+        """Atomically give staged containers (key-value collections filled under temporary names) their final names.
+
+        ``names`` maps staged names to final names.
+        """
         await self.database.catalogue.publish_staged(names, replace=replace)
 
     async def run_block(self, steps: list[Any]) -> list[Value]:
-        """Run a transaction block and return its results. After a limited number of retries, raise ``Conflict``."""
+        """Run a transaction block (a list of operations) as one transaction, and return its results.
+
+        After a limited number of retries, raise ``Conflict``.
+        """
 
         async def body(transaction: Transaction) -> list[Value]:
             results = await run_block(transaction, steps)
@@ -505,7 +533,9 @@ class DbService:
         return [{**status.to_wire(), "node": self._env.name} for status in statuses]
 
     async def all_shards(self) -> list[dict[str, Any]]:
-        """Return one status per shard: from its leader, another replica, or else the view (with role unknown)."""
+        """Return one status per shard: from its leader, another replica, or else the membership view (with role
+        unknown).
+        """
         numbers = range(len(self._shards))
         nodes = sorted(
             {name for n in numbers for name in self._candidates(n)} | {self._primary(n) or "" for n in numbers}
@@ -535,7 +565,10 @@ class DbService:
         return cast(list[Any], reply.value)
 
     def local(self, container: str, key: str) -> VersionedValue | None:
-        """Read an object from the local replica. Return None if there is none, or the container is not cached here."""
+        """Read an object from the local replica.
+
+        Return None if there is none, or if this node has not cached the record of the container (key-value collection).
+        """
         holder = self.database.catalogue.known(container)
         if holder is None:
             return None
@@ -599,7 +632,10 @@ class DbService:
 
 
 def holds(wal: Wal, group: int) -> bool:
-    """Return whether the write-ahead log currently has any record of this group. Truncated ones do not count."""
+    """Return whether the write-ahead log currently has any record of the replication group numbered ``group``.
+
+    Truncated ones do not count.
+    """
     return wal.first_index(group) <= wal.last_index(group)
 
 
@@ -622,20 +658,27 @@ def _snapshot(wire: list[Any] | None) -> dict[int, int] | None:
 
 
 def _writes(wire: list[Any]) -> list[Write]:
-    """Deserialize a client's writes. Raises ``BadRequest`` if one is malformed or targets a read-only container."""
+    """Deserialize a client's writes.
+
+    Raises ``BadRequest`` if one is malformed or targets a read-only container (key-value collection).
+    """
     writes = [Write.from_wire(write) for write in wire]
     _check_writable(writes)
     return writes
 
 
 def _check_not_files(container: str) -> None:
-    """Raise ``BadRequest`` if the container belongs to the file service, because clients must not change it."""
+    """Raise ``BadRequest`` if the container (key-value collection) belongs to the file service, because clients must
+    not change it.
+    """
     if container in FILES:
         raise BadRequest(f"container = {container!r}: it holds the directory of all files; change files with fs")
 
 
 def _check_writable(writes: Iterable[Write]) -> None:
-    """Raise ``BadRequest`` if a write targets a system or file-service container, which clients may only read."""
+    """Raise ``BadRequest`` if a write targets a system or file-service container (key-value collection), which clients
+    may only read.
+    """
     for write in writes:
         _check_not_files(write.container)
         if write.container.startswith("."):

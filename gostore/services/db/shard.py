@@ -1,8 +1,8 @@
 """One replica of a shard: its state machine on top of its replicated log, and the requests that its leader serves.
 
 Reads wait for the locks of prepared transactions, so that no read sees only half of a cross-shard transaction.
-Single-shard commits wait for these locks too; they hold none themselves, so there is no deadlock. ``begin`` and
-``prepare`` never wait: they are rejected immediately.
+Single-shard commits wait for these locks too; they hold none themselves, so there is no deadlock. The two-phase commit
+commands ``begin`` and ``prepare`` never wait: a lock rejects them immediately.
 """
 
 from __future__ import annotations
@@ -69,7 +69,10 @@ EVENT_KEYS_MAX: Final = 8
 
 
 def _is_part(part: Any) -> bool:
-    """Return whether this has the shape [shard, reads, writes]. The reads and writes themselves are not checked."""
+    """Return whether this is one shard's part of a transaction, of the shape [shard, reads, writes].
+
+    The reads and writes themselves are not checked.
+    """
     match part:
         case [int(), [*_], [*_]]:
             return True
@@ -85,7 +88,9 @@ def _is_range(keys: Any) -> bool:
 
 
 def display_name(container: str) -> str:
-    """Return the user-visible name of a container, by removing the unique ``@`` suffix from its physical name."""
+    """Return the user-visible name of a container (key-value collection), by removing the unique ``@`` suffix from its
+    internal name.
+    """
     return container.rpartition("@")[0] or container
 
 
@@ -221,7 +226,9 @@ class Shard:
         self.coordinator.serving()
 
     def _count(self, transactions: list[tuple[Outcome, list[Place]]], index: int) -> None:
-        """Count one entry's transactions, each given as (outcome, objects written), and publish their events."""
+        """Count the transactions of one log entry in the statistics, each given as (outcome, objects written), and
+        publish their events.
+        """
         events, object_ids = self._env.events, []
         for outcome, written in transactions:
             object_ids += written
@@ -243,7 +250,10 @@ class Shard:
         changed.set()
 
     async def _readable(self, locked: Callable[[], Any], deadline_s: float) -> None:
-        """Wait until ``locked()`` is false and a read barrier has passed. Raises ``Unavailable`` on a lock timeout."""
+        """Wait until the shard may be read: a read barrier has passed, and ``locked()`` reports no transaction's lock.
+
+        Raises ``Unavailable`` on a lock timeout.
+        """
         until_s = min(deadline_s, asyncio.get_running_loop().time() + LOCK_WAIT_S)
         await self.replication.read_barrier(deadline_s)
         while locked():
@@ -254,7 +264,10 @@ class Shard:
             await self.replication.read_barrier(deadline_s)
 
     async def _unlocked(self, locked: Callable[[], Any], until_s: float) -> None:
-        """Wait until ``locked()`` is false. Raises ``Conflict`` at the time ``until_s``."""
+        """Wait until ``locked()`` reports no blocking lock of a prepared transaction.
+
+        Raises ``Conflict`` at the time ``until_s``.
+        """
         while locked():
             if self._waiting >= LOCK_WAITERS_MAX:
                 raise Unavailable(f"shard {self.number}: {LOCK_WAITERS_MAX} requests wait for locks: try again later")
@@ -335,7 +348,10 @@ class Shard:
             gate.opened.set()
 
     async def _pass_gate(self, deadline_s: float) -> None:
-        """Wait until no backup is taking a cut. Raises ``Unavailable`` at the deadline or if too many requests wait."""
+        """Wait until no backup is pausing new transactions to take a consistent snapshot.
+
+        Raises ``Unavailable`` at the deadline or if too many requests wait.
+        """
         loop = asyncio.get_running_loop()
         while (gate := self._gate) is not None and loop.time() < gate.until_s:
             if self._waiting >= LOCK_WAITERS_MAX or loop.time() >= deadline_s:
@@ -371,7 +387,10 @@ class Shard:
         return outcome
 
     def _with_limit(self, commit: list[Any]) -> list[Any]:
-        """Return the commit ``[..., writes]`` with an extra write of this node's value size limit, unless read-only."""
+        """Return the commit ``[..., writes]`` with an extra write that records this node's size limit of values.
+
+        All replicas then enforce the same limit. A read-only commit is returned unchanged.
+        """
         *others, writes = commit
         limit = ["set", *VALUE_SIZE_MAX, [], pack(self._context.value_size_bytes_max)]
         return [*others, [*writes, limit]] if writes and isinstance(writes, list) else commit
@@ -528,7 +547,10 @@ class Shard:
             return error
 
     def _waits(self, request: Any, reads: Any, writes: Any) -> bool:
-        """Return whether the commit should wait for a lock. A retry that may have committed already must not wait."""
+        """Return whether the commit should wait for a prepared transaction's lock.
+
+        A retry that may have committed already must not wait.
+        """
         return self._locked(reads, writes) and not (is_request(request) and request[2])
 
     def _locked(self, reads: Any, writes: Any) -> bool:
@@ -555,7 +577,7 @@ class Shard:
 
 
 def unwrap_outcome(outcome: Outcome) -> int:
-    """Return the log index of a successful outcome, or raise the error that an unsuccessful one stands for."""
+    """Return the log index of a shard command from its ``outcome``, or raise the error that the outcome reports."""
     match outcome:
         case ["ok", int(index)]:
             return index
@@ -588,10 +610,10 @@ def split_conflicting_commits(items: list[Any]) -> list[list[Any]]:
 
 
 def _object_ids(writes: Any) -> list[Place]:
-    """Return the (container, key) of each write, or an empty list if the writes are malformed.
+    """Return the ID of each written object as (container, key), or an empty list if the writes are malformed.
 
-    Malformed writes are rejected when they are applied, unless the request id was used before for other writes. The
-    outcome is then that of the earlier request.
+    A container is a named key-value collection. Malformed writes are rejected when they are applied, unless the request
+    id was used before for other writes. The outcome is then that of the earlier request.
     """
     try:
         object_ids = [(container, key) for _, container, key, _, _ in writes if type(container) is type(key) is str]
@@ -609,5 +631,5 @@ def _failed(error: GoStoreError) -> Outcome:
 
 
 def refusal(error: GoStoreError) -> Outcome:
-    """Return the outcome that represents ``error`` for a commit that could not be sent to its shard."""
+    """Return ``error`` in the form of a state machine's result, for a commit that could not be sent to its shard."""
     return ["error", error.code, error.message]

@@ -151,7 +151,9 @@ def is_request(request: Any) -> bool:
 
 
 def is_well_formed(command: Sequence[Any]) -> bool:
-    """Return whether a command is well-formed, apart from its reads and writes, which are checked on execution."""
+    """Return whether a command in a shard's log is well-formed, apart from its reads and writes, which are checked on
+    execution.
+    """
     match command:
         case ["commits", items]:
             return isinstance(items, list) and all(isinstance(item, list) and len(item) == 3 for item in items)
@@ -212,7 +214,8 @@ class _Session:
 def _as_request(transaction: str, coordinator: int) -> tuple[str, int]:
     """Return the (client, sequence number) under which a participating shard remembers a transaction.
 
-    The client's name omits the generation. Otherwise each new leader would add a session and evict another.
+    The client's name omits the coordinator's generation (leader term). Otherwise each new leader would add a session
+    and evict another.
     """
     return f"shard {coordinator}", int(transaction.rpartition(".")[2])
 
@@ -346,7 +349,10 @@ class ShardMachine:
         return bool(self.store.version(ADMITTED, DROPS)) and not self.store.version(ADMITTED, container)
 
     def _examine(self, reads: Any, writes: Any) -> tuple[list[Read], dict[Place, bytes | None]] | Outcome:
-        """Validate a transaction without changing state. Return its reads and new values, or the rejecting outcome."""
+        """Validate a transaction without changing state.
+
+        Return its reads and new values, or the result that rejects it.
+        """
         try:
             parsed = [read_from_wire(read) for read in reads]
             object_ids = [(container, key) for _, container, key, _, _ in writes]
@@ -417,7 +423,10 @@ class ShardMachine:
         return self._commit_any(reads, writes, index)
 
     def _fast_commit(self, writes: Any, index: int) -> bool:
-        """Apply a commit that replaces one whole object, the common case. Return False for any other commit."""
+        """Apply a commit that replaces one whole object, the common case. Return False for any other commit.
+
+        It also returns False whenever the general path is needed, for example while transactions hold locks.
+        """
         if type(writes) is not list or len(writes) != 1 or self._dropped or self.prepared:
             return False
         write, limit = writes[0], self.logged_size_max

@@ -1,4 +1,6 @@
-"""The server side of watches: long polls at the shard leaders. :mod:`gostore.client.watch` states their guarantees.
+"""The server side of watches (subscriptions to key changes): long polls at the shard leaders.
+
+:mod:`gostore.client.watch` states their guarantees.
 
 Theory of operation
 ===================
@@ -72,9 +74,9 @@ Answer = list[Any]
 class Poll:
     """One long poll for the changes to a key range in several shards.
 
-    ``since`` maps each shard to the client's position (index, skip). ``answers`` holds the replies of the shards that
-    have woken the poll; the first one resolves the future ``woken``. ``count`` and ``size_bytes`` total the changes
-    collected so far.
+    ``since`` maps each shard to the client's position (log index, number of later changes already seen). ``answers``
+    holds the replies of the shards that have woken the poll; the first one resolves the future ``woken``. ``count`` and
+    ``size_bytes`` total the changes collected so far.
     """
 
     __slots__ = ("answers", "container", "count", "end", "since", "size_bytes", "start", "woken")
@@ -90,14 +92,16 @@ class Poll:
 
 
 class Watches:
-    """Answers and parks the watch polls for one replica of a shard."""
+    """Answers clients' long polls for key changes at one shard replica, and holds (*parks*) those without news."""
 
     def __init__(self, shard: Shard) -> None:
         self._shard = shard
         self.parked: dict[Poll, None] = {}
 
     async def serve(self, function: str, container: str, more: list[Any], deadline_s: float) -> list[Any]:
-        """Serve another node's request for this replica's current ``position``, or for the changes it has ``kept``."""
+        """Serve another node's request for this replica's log ``position``, or for the key changes that it has ``kept``
+        in its history.
+        """
         match function, more:
             case "position", []:
                 return await self.position(container, deadline_s)
@@ -114,7 +118,7 @@ class Watches:
         return [machine.applied, machine.store.history_floor, self._shard.name]
 
     async def admit(self, deadline_s: float) -> GoStoreError | None:
-        """Run a read barrier. Return the error that prevents this node from answering a poll, or None."""
+        """Run a read barrier before a long poll for key changes. Return the error that it raises, or None."""
         try:
             await self._shard.replication.read_barrier(deadline_s)
         except GoStoreError as error:
@@ -122,7 +126,10 @@ class Watches:
         return None
 
     def answer(self, poll: Poll) -> Answer:
-        """Return this shard's reply to a poll, with the changes so far. This node must lead or have parked the poll."""
+        """Return this shard's reply to a long poll, with the key changes so far.
+
+        This node must lead the shard, or the poll must already be waiting here.
+        """
         number = self._shard.number
         try:
             self._check_dropped(poll.container)
@@ -157,12 +164,14 @@ class Watches:
     # Parking polls
 
     def park(self, poll: Poll) -> None:
-        """Register a poll that has no changes yet, to be woken by the next relevant entry."""
+        """Register a client's long poll that has no key changes yet, to be woken by the next relevant log entry."""
         self.parked[poll] = None
         poll.since[self._shard.number] = (self._shard.machine.applied, 0)
 
     def notice(self, index: int) -> None:
-        """Wake the parked polls that the newly applied entry ``index`` concerns, and advance the others past it."""
+        """Wake the waiting long polls that the newly applied log entry ``index`` concerns, and advance the others past
+        it.
+        """
         machine, number = self._shard.machine, self._shard.number
         for poll in tuple(self.parked):
             try:
@@ -176,7 +185,7 @@ class Watches:
                 poll.since[number] = (index, 0)
 
     def flush(self) -> None:
-        """Answer all parked polls now with the changes so far."""
+        """Answer all long polls that wait at this shard replica now, with the key changes so far."""
         for poll in tuple(self.parked):
             self._wake(poll)
 
@@ -188,7 +197,7 @@ class Watches:
 
 
 class Polls:
-    """Runs the watch polls of one node across its shards.
+    """Runs clients' long polls for key changes (watches) across the shards of one node.
 
     ``ask(node, shard, function, args, timeout_s)`` calls a function on another node's replica of a shard.
     """
@@ -204,7 +213,8 @@ class Polls:
     ) -> list[Answer]:
         """Long-poll for changes, and return one reply for each shard in ``since``, a list of [shard, index, skip].
 
-        Returns as soon as any of the shards has a change, or at ``until_s``. Both times are in event-loop time. Raises
+        Each item is the client's position: it has seen all changes up to the log index, and ``skip`` more. Returns as
+        soon as any of the shards has a change, or at ``until_s``. Both times are in event-loop time. Raises
         ``BadRequest``, and ``Unavailable`` if there are too many polls. Errors such as ``NotOwner`` are returned as the
         reply of the shard concerned.
         """
@@ -258,7 +268,8 @@ class Polls:
         return shard.watches.answer(poll) if error is None else [shard.number, error.to_wire()]
 
     async def _without_gap(self, poll: Poll, answers: list[Answer]) -> list[Answer]:
-        """Return ``answers``, unless a shard's local history has a gap that another replica can fill.
+        """Return the shards' ``answers`` to a long poll, unless a shard's local change history has a gap that another
+        replica can fill.
 
         In that case, return that replica's reply, and empty replies for the other shards. Its changes may fill the
         message, so the client has to poll the other shards again.
@@ -297,6 +308,6 @@ class Polls:
         return None
 
     def end(self) -> None:
-        """Answer all parked polls, because this node is stopping."""
+        """Answer all waiting long polls for key changes, because this node is stopping."""
         for shard in self._shards:
             shard.watches.flush()

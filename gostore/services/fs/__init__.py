@@ -1,6 +1,6 @@
 """The distributed file system (the ``fs`` service), with a REST API.
 
-Directories and file headers are objects in the database (``db``). File content is split into chunks, which are
+Directories and file metadata are objects in the database (``db``). File content is split into chunks, which are
 replicated on the hash ring. Start reading at :mod:`gostore.services.fs.filesystem`.
 """
 

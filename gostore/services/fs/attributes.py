@@ -1,6 +1,7 @@
 """Optional file attributes (mode, modification time, metadata), and ETag preconditions for file operations.
 
-Every attribute is optional in a stored header, because headers written by earlier releases have none.
+Every attribute is optional in a file's stored metadata (its header), because headers written by earlier releases have
+none.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ ANY: Final = "*"
 
 @dataclass(frozen=True, slots=True)
 class Attributes:
-    """The optional attributes of a file or directory, which are stored in its header.
+    """The optional attributes of a file or directory, which are stored in its metadata (:class:`Header`).
 
     ``mode`` holds the permission bits, or None if they were never set. ``modified_ns`` is the modification time at the
     content's source, in nanoseconds since 1970. ``charset`` is the character set of a text file, as detected from its
@@ -59,7 +60,10 @@ class Attributes:
 
     @classmethod
     def from_value(cls, path: str, value: Mapping[str, Any]) -> Attributes:
-        """Parse the attributes from a header as it is stored in db. Raises ``Corrupt`` if one is invalid."""
+        """Parse the attributes from the metadata of a file or directory, as it is stored in the database.
+
+        Raises ``Corrupt`` if one is invalid.
+        """
         try:
             return cls.from_wire({name: value[name] for name in _CHECKS if name in value})
         except BadRequest as error:

@@ -3,7 +3,8 @@
 Any node executes any operation itself, by calling db and the nodes that hold the chunks. Requests are not forwarded,
 and files have no master. The main components are:
 
-- :mod:`gostore.services.fs.namespace.tree`: names and headers, stored as db objects;
+- :mod:`gostore.services.fs.namespace.tree`: names and headers (the metadata of files and directories), stored as db
+  objects;
 - :mod:`gostore.services.fs.content.chunks`: file content, placed on the hash ring;
 - :mod:`gostore.services.fs.content.intents` and :mod:`gostore.services.fs.ops.write_path`: the write path that connects
   the two;
@@ -175,7 +176,7 @@ class FileSystem:
 
     @property
     def online(self) -> bool:
-        """Whether this node is online in its own view."""
+        """Whether this node is online in its own membership view."""
         return self._env.name in self._cls.view.online
 
     def status(self) -> dict[str, Any]:
@@ -248,7 +249,7 @@ class FileSystem:
         return await self.tree.find(path)
 
     async def find_file(self, path: str, version: int = 0) -> Header:
-        """Return the header of a file's ``version``, or of its newest version if that is 0.
+        """Return the metadata (:class:`Header`) of a file's ``version``, or of its newest version if that is 0.
 
         Raises ``IsADirectory``, ``NotFound``, or ``Conflict`` if there is no such version.
         """
@@ -295,7 +296,7 @@ class FileSystem:
         overwrite: bool = False,
         replacing: Condition = ALWAYS,
     ) -> Header:
-        """Copy a file or, with ``recursive``, a directory tree, and return the header of the copy.
+        """Copy a file or, with ``recursive``, a directory tree, and return the metadata (:class:`Header`) of the copy.
 
         A recursive copy is not atomic, and its target directory may already exist. ``replacing`` is a precondition on
         the entry at the target.
@@ -310,7 +311,8 @@ class FileSystem:
     async def describe(
         self, path: str, type_: str, attributes: Mapping[str, Any], condition: Condition = ALWAYS
     ) -> Header:
-        """Update the MIME type (unless ``type_`` is empty) and attributes at ``path``, and return the new header.
+        """Update the MIME type (unless ``type_`` is empty) and attributes at ``path``, and return the new metadata
+        (:class:`Header`).
 
         A null value removes an attribute. A file gets a new ETag.
         """
@@ -393,7 +395,7 @@ class FileSystem:
         return lacking
 
     async def read_bytes(self, header: Header, offset: int, size: int) -> bytes:
-        """Return up to ``size`` bytes at ``offset`` of the file version that ``header`` describes.
+        """Return up to ``size`` bytes at ``offset`` of the file version whose metadata is ``header``.
 
         Raises ``Unavailable`` if a chunk cannot be read now, and ``Corrupt`` if no member has an intact copy.
         """
@@ -416,8 +418,8 @@ class FileSystem:
     async def stream(self, header: Header, offset: int, size: int) -> AsyncGenerator[bytes, None]:
         """Yield a byte range of a file in blocks of at most one chunk.
 
-        Each large block holds a slot of the transfer budget (:mod:`gostore.services.fs.content.transfer_budget`) until
-        the next is requested.
+        Each large block holds a share of the node's memory budget for transfers
+        (:mod:`gostore.services.fs.content.transfer_budget`) until the next is requested.
         """
         end = min(offset + size, header.size)
         while offset < end:
@@ -447,7 +449,9 @@ class FileSystem:
         raise AssertionError("unreachable")
 
     async def read_files(self, folder: str, names: Sequence[str]) -> list[tuple[Header, bytes] | None]:
-        """Read several small files of one directory in a batch; see
+        """Read several small files of one directory in a batch.
+
+        Returns ``(metadata, content)`` for each name, or None if it must be read individually; see
         :func:`gostore.services.fs.ops.batch_read.read_together`.
         """
         await self._reads.take()
@@ -457,13 +461,17 @@ class FileSystem:
             self._reads.give()
 
     async def _read_at_once(self, header: Header, offset: int, size: int) -> bytes:
-        """Read a byte range like :meth:`read_bytes`, within the memory budget that concurrent reads share."""
+        """Return a byte range of a file like :meth:`read_bytes`, holding one slot of the semaphore that limits reads.
+
+        A read of at most ``UNCOUNTED_BYTES`` takes no slot.
+        """
         async with self._room_for(min(size, header.size - offset)):
             return await self.read_bytes(header, offset, size)
 
     async def read_parts(self, parts: Sequence[tuple[Chunk, int, int]]) -> bytes:
-        """Return the concatenated bytes of the chunk ranges ``(chunk, from, to)``, within the read memory budget.
+        """Return the concatenated bytes of the chunk ranges ``(chunk, from, to)``, in order.
 
+        A read of more than ``UNCOUNTED_BYTES`` first waits for a slot of the semaphore that limits concurrent reads.
         Raises ``Unavailable`` if a chunk cannot be read.
         """
         async with self._room_for(sum(high - low for _, low, high in parts)):
@@ -471,9 +479,10 @@ class FileSystem:
 
     @asynccontextmanager
     async def _room_for(self, size: int) -> AsyncIterator[None]:
-        """Reserve memory budget for a client's read of ``size`` bytes, waiting if necessary.
+        """Hold one slot of the semaphore that limits concurrent reads, for a read of ``size`` bytes.
 
-        Raises ``Unavailable`` if the call's deadline passes during the wait.
+        A read of at most ``UNCOUNTED_BYTES`` takes no slot. A larger one waits until a slot is free. Raises
+        ``Unavailable`` if the call's deadline passes during the wait.
         """
         if size <= UNCOUNTED_BYTES:
             yield
@@ -490,7 +499,8 @@ class FileSystem:
     async def locate(self, path: str) -> dict[str, Any]:
         """Return where a file or directory is stored.
 
-        The result gives the ring token and owners of its entry, and the owners and current holders of each chunk.
+        The result gives the hash ring position and owners of its directory entry, and the owners and current holders of
+        each chunk.
         """
         header, directory_id = await self.tree.find_home(path)
         view = self._cls.view
@@ -531,7 +541,10 @@ class FileSystem:
 
 
 def _version(header: Header, version: int) -> Header:
-    """Return the header of the current or a previous ``version`` of a file. Raises ``Conflict`` if it is not kept."""
+    """Return the metadata (:class:`Header`) of the current or a previous ``version`` of a file.
+
+    Raises ``Conflict`` if it is not kept.
+    """
     match = next((candidate for candidate in (header, *header.past) if candidate.version == version), None)
     if match is None:
         kept = f"; {_kept(header)}" if header.past else ""

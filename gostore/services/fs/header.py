@@ -133,18 +133,22 @@ class Header:
         return self.content.chunks if self.content is not None else ()
 
     def referenced(self) -> Iterator[Chunk]:
-        """Yield the chunks of all versions of the file, which must not be collected while this header exists."""
+        """Yield the chunks of all versions of the file, which must not be garbage-collected while this metadata record
+        exists.
+        """
         for header in (self, *self.past):
             yield from header.chunks
 
     def size_in_db(self) -> int:
-        """Return an upper bound on the bytes that this version takes in db, excluding previous versions."""
+        """Return an upper bound on the bytes that this file version's metadata takes in the database, excluding
+        previous versions.
+        """
         inline = self.content.inline if self.content is not None else None
         meta = sum(4 * len(part) + 5 for item in self.attributes.meta.items() for part in item)
         return 600 + len(inline or b"") + 40 * len(self.chunks) + meta
 
     def alone(self) -> Header:
-        """Return this header without its previous versions."""
+        """Return this file's metadata without the file's previous versions."""
         return replace(self, past=()) if self.past else self
 
     @property
@@ -153,7 +157,7 @@ class Header:
         return f"{self.version}-{self.write_id or self.directory_id}"
 
     def to_value(self) -> dict[str, Any]:
-        """Serialize the header to the map that is stored in db."""
+        """Serialize this file or directory metadata to the map that is stored in the database."""
         if self.content is None:
             return {"kind": "dir", "id": self.directory_id, "mtime": self.mtime, **self.attributes.to_value()}
         value: dict[str, Any] = {
@@ -176,7 +180,10 @@ class Header:
 
     @classmethod
     def from_value(cls, path: str, value: Any) -> Header:
-        """Parse a header from its value in db. Raises ``Corrupt`` if it is not valid output of :meth:`to_value`."""
+        """Parse the metadata of a file or directory from its value in the database.
+
+        Raises ``Corrupt`` if it is not valid output of :meth:`to_value`.
+        """
         match value:
             case {"kind": "dir", "id": str(directory_id), "mtime": int(mtime)}:
                 attributes = Attributes.from_value(path, value)
@@ -200,7 +207,10 @@ class Header:
         raise Corrupt(f"{path}: its entry in db is not a header: {value!r:.200}")
 
     def to_wire(self) -> dict[str, Any]:
-        """Serialize the header for a client, without inline data. ``mtime_ms`` is wall-clock time since 1970."""
+        """Serialize this file or directory metadata for a client, without a small file's inline content.
+
+        ``mtime_ms`` is wall-clock time since 1970.
+        """
         wire: dict[str, Any] = {
             "path": self.path,
             "name": self.name,
@@ -222,7 +232,7 @@ class Header:
         return wire
 
     def to_child(self) -> dict[str, Any]:
-        """Serialize the header in the short form that a directory listing uses."""
+        """Serialize this file or directory metadata in the short form that a directory listing uses."""
         wire = {
             "name": self.name,
             "directory": self.is_directory,
@@ -265,6 +275,9 @@ def chunks_to_value(chunks: tuple[Chunk, ...] | list[Chunk]) -> list[list[Any]]:
 
 
 def check(condition: Condition, path: str, header: Header | None) -> None:
-    """Raise ``PreconditionFailed`` unless ``header`` satisfies ``condition``. None means that the path is absent."""
+    """Raise ``PreconditionFailed`` unless a file's metadata ``header`` satisfies the precondition ``condition``.
+
+    A ``header`` of None means that the path is absent.
+    """
     if condition is not ALWAYS:
         condition.check(path, header.etag if header else None, stamp_wall_ms(header.mtime) if header else 0)

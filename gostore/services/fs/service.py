@@ -42,7 +42,7 @@ class FsService(FileSystem):
     async def write(
         self, call: Call, path: str, type: str = "", options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Write a whole file with the call's data as its content, and return its header."""
+        """Write a whole file with the call's data as its content, and return its metadata (:class:`Header`)."""
         writer = self.writer(path, type, *parse(options))
         writer.take(call.data)
         return (await self.committed(writer)).to_wire()
@@ -51,7 +51,7 @@ class FsService(FileSystem):
     async def patch(
         self, call: Call, path: str, offset: int | None = None, cut: bool = False, options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Write the call's data into a file at ``offset`` (null appends), and return the new header.
+        """Write the call's data into a file at ``offset`` (null appends), and return the file's new metadata.
 
         With ``cut``, the file is truncated after the written data, so an empty write only truncates. A gap beyond the
         end of the file is filled with zeros.
@@ -77,8 +77,9 @@ class FsService(FileSystem):
         ``[client, number, settled below]`` and must be the same in every retry. ``repeated`` marks a retry, whose
         earlier attempt may have taken effect (see :class:`ClientRequest`).
 
-        If the client ID names a log (``NAME@LOG``, or ``NAME@`` for the path's home shard), the reply may contain
-        ``log``, the one that the client should name in its next write to this directory.
+        If the client ID names the database shard whose log deduplicates the write (``NAME@LOG``, or ``NAME@`` for the
+        shard to which the path hashes), the reply may contain ``log``, the one that the client should name in its next
+        write to this directory.
         """
         client_request = ClientRequest.from_wire(request, repeated)
         writer = self._writer(path, type, options, place, client_request)
@@ -155,7 +156,9 @@ class FsService(FileSystem):
 
     @remote
     async def commit(self, call: Call, upload: str) -> dict[str, Any]:
-        """Finish an upload, which atomically gives the file the uploaded content, and return its header."""
+        """Finish an upload, which atomically gives the file the uploaded content, and return its metadata
+        (:class:`Header`).
+        """
         header = await self.sessions.commit(upload)
         self.counts["writes"] += 1
         self.counts["written_bytes"] += header.size
@@ -172,8 +175,8 @@ class FsService(FileSystem):
     ) -> Reply:
         """Read ``size`` bytes of a file at ``offset`` (-1 reads to the end), at most 4 MiB per call.
 
-        The reply has the header as its value and the bytes as its data. ``version`` selects a version of the file and
-        raises ``Conflict`` if it is not kept; 0 selects the newest.
+        The reply has the file's metadata as its value and the bytes as its data. ``version`` selects a version of the
+        file and raises ``Conflict`` if it is not kept; 0 selects the newest.
         """
         if offset < 0 or size < -1 or version < 0:
             raise BadRequest(
@@ -191,8 +194,9 @@ class FsService(FileSystem):
     async def read_chunks(self, call: Call, parts: list[Any]) -> Reply:
         """Read the chunk ranges ``[[chunk, its size, from, to], ...]`` and return them concatenated, up to 4 MiB.
 
-        This serves clients that already have the header of a large file. The reply's value is False if a chunk is
-        unavailable, perhaps because the file was replaced. The client should then read the file by its path.
+        This serves clients that already have the metadata (:class:`Header`) of a large file. The reply's value is False
+        if a chunk is unavailable, perhaps because the file was replaced. The client should then read the file by its
+        path.
         """
         if not isinstance(parts, list) or not 1 <= len(parts) <= KEYS_MAX:
             raise BadRequest(f"parts: expected a list of 1 to {KEYS_MAX}")
@@ -231,7 +235,7 @@ class FsService(FileSystem):
 
     @remote
     async def header(self, call: Call, path: str, local: bool = False) -> dict[str, Any]:
-        """Return the header of a file or directory. Raises ``NotFound`` or ``NotADirectory``."""
+        """Return the metadata (:class:`Header`) of a file or directory. Raises ``NotFound`` or ``NotADirectory``."""
         return (await (self.find_local(path) if local else self.tree.find(path))).to_wire()
 
     @remote
@@ -253,7 +257,7 @@ class FsService(FileSystem):
         request: list[Any] | None = None,
         repeated: bool = False,
     ) -> dict[str, Any]:
-        """Create a directory and its missing parents, and return its header.
+        """Create a directory and its missing parents, and return its metadata (:class:`Header`).
 
         For ``request`` and ``repeated``, see :meth:`store`.
         """
@@ -337,33 +341,40 @@ class FsService(FileSystem):
     async def rename(
         self, call: Call, path: str, target: str, overwrite: bool = False, options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Rename a file or directory atomically, and return its header. ``overwrite`` allows replacing a file."""
+        """Rename a file or directory atomically, and return its metadata (:class:`Header`).
+
+        ``overwrite`` allows replacing a file.
+        """
         return (await self.move(path, target, overwrite=overwrite, condition=parse(options)[1])).to_wire()
 
     @remote
     async def duplicate(
         self, call: Call, path: str, target: str, recursive: bool = False, overwrite: bool = False
     ) -> dict[str, Any]:
-        """Copy a file or directory tree without copying chunk data, and return the header of the copy."""
+        """Copy a file or directory tree without copying chunk data, and return the metadata (:class:`Header`) of the
+        copy.
+        """
         return (await self.copy(path, target, recursive=recursive, overwrite=overwrite)).to_wire()
 
     @remote
     async def update(
         self, call: Call, path: str, type: str = "", options: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Update the MIME type (unless it is empty) and the attributes in ``options``, and return the new header."""
+        """Update the MIME type (unless it is empty) and the attributes in ``options`` of a file or directory, and
+        return its new metadata.
+        """
         attributes, condition = parse(options)
         return (await self.describe(path, type, attributes, condition)).to_wire()
 
     @remote
     async def versions(self, call: Call, path: str) -> Any:
-        """Return the headers of all retained versions of a file, newest first."""
+        """Return the metadata (:class:`Header`) of all retained versions of a file, newest first."""
         header = await self.find_file(path)
         return [version.to_wire() for version in (header, *header.past)]
 
     @remote
     async def revert(self, call: Call, path: str, version: int) -> dict[str, Any]:
-        """Restore a previous version of a file as its newest version, and return the new header."""
+        """Restore a previous version of a file as its newest version, and return the file's new metadata."""
         return (await self.restore(path, version)).to_wire()
 
     @remote
@@ -386,7 +397,8 @@ class FsService(FileSystem):
         Each item has ``path``, ``version`` (0 for the newest), ``nodes`` (those with corrupt copies), ``reason`` and
         ``action``. Nodes detect corruption only when they read a chunk: see :meth:`scrub`.
 
-        With ``away``, this reads all headers and also lists files whose chunks may exist only on offline members.
+        With ``away``, this reads the metadata of all files and also lists files whose chunks may exist only on offline
+        members.
         """
         files = await (self.collector.files_elsewhere() if away else self.collector.lost_files())
         return [file.to_wire() for file in files[:LOST_MAX]]
@@ -398,7 +410,9 @@ class FsService(FileSystem):
 
     @remote
     async def stat(self, call: Call, path: str) -> dict[str, Any]:
-        """Return the header of a file or directory, with its storage locations under ``place`` (:meth:`locate`)."""
+        """Return the metadata (:class:`Header`) of a file or directory, with its storage locations under ``place``
+        (:meth:`locate`).
+        """
         return {**(await self.tree.find(path)).to_wire(), "place": await self.locate(path)}
 
     @remote

@@ -1,4 +1,7 @@
-"""The rules by which the master decides on membership changes, and the events that record them. It performs no I/O.
+"""The rules by which the master (the leader of the membership Raft group) decides on membership changes, and the events
+that record them.
+
+It performs no I/O.
 
 Theory of operation
 ===================
@@ -53,12 +56,12 @@ _SEATED: Final = (NodeState.JOINING, NodeState.CONNECTING, NodeState.ONLINE, Nod
 
 @dataclass(frozen=True, slots=True)
 class NodeEvent:
-    """One membership change, which turns the view (epoch - 1, previous) into the view (epoch, digest).
+    """One membership change, which turns the membership view (epoch - 1, previous) into the view (epoch, digest).
 
-    ``master`` created the event in the Raft term ``term``. ``members`` holds the records to merge, in order; a member
-    may appear twice (connecting, then online). ``rings`` is set in the first event and when the replication factor
-    changes. ``founders``, the initial members of the shards' groups, is set in the event that brings the first members
-    online.
+    ``master``, the leader of the membership Raft group, created the event in the Raft term ``term``. ``members`` holds
+    the records to merge, in order; a member may appear twice (connecting, then online). ``rings``, the parameters of
+    the hash rings, is set in the first event and when the replication factor changes. ``founders``, the initial members
+    of the shards' Raft groups, is set in the event that brings the first members online.
     """
 
     epoch: int
@@ -121,12 +124,17 @@ class NodeEvent:
 
 
 def fits(view: View, event: NodeEvent) -> bool:
-    """Return whether the event continues exactly this view: it has the next epoch and names the view's digest."""
+    """Return whether the event continues exactly this membership view: it has the next epoch and names the view's
+    digest.
+    """
     return (event.epoch, event.previous) == (view.epoch + 1, view.digest)
 
 
 def apply(view: View, event: NodeEvent) -> View:
-    """Return the view that results from the event. Raises :class:`Fenced` if the event does not continue this view."""
+    """Return the membership view that results from the event.
+
+    Raises :class:`Fenced` if the event does not continue this view.
+    """
     if not fits(view, event):
         raise Fenced(
             f"event {event.epoch} of {event.master} does not continue epoch {view.epoch} here", epoch=view.epoch
@@ -148,7 +156,10 @@ def apply(view: View, event: NodeEvent) -> View:
 
 
 def changes_of(view: View, event: NodeEvent) -> tuple[MemberChange, ...]:
-    """Return the member changes that the event makes, in order. ``view`` is the view that the event continues."""
+    """Return the member changes that the event makes, in order.
+
+    ``view`` is the membership view just before the event.
+    """
     latest: dict[str, Member] = {}
     steps = []
     for member in event.members:
@@ -190,7 +201,9 @@ class DepartureRequest:
 
 @dataclass(frozen=True, slots=True)
 class PlacementRequest:
-    """A request to install another placement policy for the global ring."""
+    """A request to install another placement policy, which decides which nodes hold a key, for the cluster's main hash
+    ring.
+    """
 
     policy: PolicySource
 
@@ -208,7 +221,8 @@ Request = JoinRequest | DeathReport | DepartureRequest | PlacementRequest | Repl
 def next_group(
     view: View, voters: Collection[str], learners: Collection[str], suspected: Container[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
-    """Return the next Raft configuration (voters, learners) on the way to making the view's masters the voters.
+    """Return the next Raft configuration (voters, learners) on the way to making the membership view's masters the
+    voters.
 
     Returns ``None`` if no change is needed or possible. A new voter is first a learner, and then replaces a voter that
     has lost its slot. Members that are not alive are not added. The number of voters stays odd if the live members
@@ -232,7 +246,7 @@ def next_group(
 
 def is_complete(view: View, voters: Collection[str], learners: Collection[str]) -> bool:
     """Return whether the Raft group that replicates the membership has all the voters that it can have: those that the
-    view chooses, as far as they are alive.
+    membership view chooses, as far as they are alive.
 
     Suspected members count as alive: a suspicion soon ends in a refutation or a death, and either wakes the leader.
     """
@@ -241,7 +255,7 @@ def is_complete(view: View, voters: Collection[str], learners: Collection[str]) 
 
 @dataclass(frozen=True, slots=True)
 class MembershipPlan:
-    """The master's decision on a batch of membership requests.
+    """The decision of the master (the leader of the membership Raft group) on a batch of membership requests.
 
     ``event`` is the event to commit, or ``None`` if nothing changes. ``refusals`` has one item per request: the error
     that rejects it, or ``None`` if it is granted.
@@ -255,7 +269,8 @@ class Master:
     """The logic by which the node ``name`` decides on membership changes while it leads the Raft group that replicates
     the membership.
 
-    ``found`` chooses the initial members of the shards' groups from the view that brings the first members online.
+    ``found`` chooses the initial members of the shards' Raft groups from the membership view that brings the first
+    members online.
     """
 
     def __init__(
@@ -295,7 +310,7 @@ class Master:
 
         The masters are the voters of the Raft group that replicates the membership. ``seated`` is whether that group
         has all its voters (:func:`is_complete`). ``dead`` holds the members that the failure detector found dead.
-        ``policy`` is the placement for a new cluster.
+        ``policy`` is the key placement policy for a new cluster.
         """
         self._planned_s = now_s
         if term != self._term:
@@ -317,7 +332,9 @@ class Master:
         return MembershipPlan(draft.event(self.name, term), tuple(refusals))
 
     def due_s(self) -> float | None:
-        """Return the time at which a timeout expires and :meth:`plan` must run even without a request, or None."""
+        """Return the time at which a timeout expires and the next membership event must be planned (:meth:`plan`) even
+        without a request, or None.
+        """
         waits = [since_s + self.seat_timeout_s for since_s in self._offline_since_s.values()]
         if self._waiting_since_s is not None:
             waits.append(self._waiting_since_s + self.expect_timeout_s)
@@ -353,7 +370,11 @@ class Master:
                 draft.rings = {**draft.view.rings, GLOBAL_RING: ring}
 
     def _release(self, draft: _Draft, now_s: float, dead: Container[str], seated: bool) -> None:
-        """Bring waiting members online, as soon as this is allowed."""
+        """Bring the admitted members that are waiting online in the membership event ``draft``.
+
+        A new cluster first waits, up to a timeout, for the expected number of members and for all voters of the
+        membership Raft group.
+        """
         waiting = [name for name, m in draft.members.items() if m.state in WAITING and name not in dead]
         if not waiting:
             self._waiting_since_s = None
@@ -416,7 +437,9 @@ class _Draft:
                 self.take(member.to(member.state, rings=(*member.rings, MASTERS_RING)))
 
     def event(self, master: str, term: int) -> NodeEvent | None:
-        """Return the finished event, or ``None`` if neither the membership nor the leader's term has changed."""
+        """Return the finished membership event, or ``None`` if neither the membership nor the leader's term has
+        changed.
+        """
         if not self.changes and self.policy is None and self.rings is None and self.view.term == term:
             return None
         return NodeEvent(
@@ -440,11 +463,12 @@ def _without_seat(member: Member) -> Member:
 
 
 def _join(draft: _Draft, join: JoinRequest) -> None:
-    """Add a joining node to the draft. Raises :class:`AlreadyExists` if its name is taken or its incarnation is stale.
+    """Add a joining node to the membership event under construction.
 
-    The same data directory with a higher incarnation is the same node after a restart: only one process at a time can
-    use the directory, and the RPC layer already ignores the earlier incarnation. A node with a different directory has
-    lost the votes and log entries that it held as a master or a shard replica, and must not act as the old member.
+    Raises :class:`AlreadyExists` if its name is taken or its incarnation is stale. The same data directory with a
+    higher incarnation is the same node after a restart: only one process at a time can use the directory, and the RPC
+    layer already ignores the earlier incarnation. A node with a different directory has lost the votes and log entries
+    that it held in its Raft groups, and must not act as the old member.
     """
     old = draft.members.get(join.name)
     try:
@@ -486,7 +510,7 @@ def _join(draft: _Draft, join: JoinRequest) -> None:
 
 
 def _depart(draft: _Draft, depart: DepartureRequest) -> None:
-    """Add a member's departure to the draft.
+    """Add a member's departure to the membership event under construction.
 
     Raises :class:`NotFound` for an unknown member, :class:`Fenced` for a stale incarnation, and :class:`BadRequest` if
     the member cannot leave now.

@@ -2,7 +2,8 @@
 
 The node that receives the request forwards it. A live member hands over its data itself (``MembershipService.leave``).
 This may take long, so the reply only reports whether the member has left yet, and the caller polls. For an offline
-member, the master declares that it has left; the other nodes have already replaced its replicas or now do so.
+member, the master (the leader of the membership Raft group) declares that it has left; the other nodes have already
+replaced its replicas or now do so.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ async def retire(
 ) -> bool:
     """Start or continue decommissioning the member ``name``, and return whether it has left. Poll until it has.
 
-    ``expel`` asks the master to declare that an offline member has left. ``leave`` decommissions this node itself.
+    ``expel`` asks the master (the leader of the membership Raft group) to declare that an offline member has left.
+    ``leave`` decommissions this node itself.
 
     Raises :class:`NotFound` for an unknown node and :class:`BadRequest` for the last online member. Raises
     :class:`Unavailable` if the member does not reply but is not yet declared dead; retry in that case.

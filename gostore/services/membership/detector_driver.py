@@ -45,8 +45,9 @@ def from_wire(wire: Any) -> Item[NodeEvent]:
 class DetectorDriver:
     """Runs one node's failure detector and gossip: feeds them messages and timer ticks, and performs their effects.
 
-    The callback ``wake_leader`` is called when a member is found dead or a suspicion is cleared. ``pull`` fetches the
-    whole view from a member. ``rejoin`` is called on every tick, and lets the node rejoin if it was declared dead.
+    The callback ``wake_leader`` triggers a round of membership decisions, and is called when a member is found dead or
+    a suspicion is cleared. ``pull`` fetches the whole membership view from a member. ``rejoin`` is called on every
+    tick, and lets the node rejoin if it was declared dead.
     """
 
     def __init__(
@@ -77,7 +78,10 @@ class DetectorDriver:
         """
 
     async def begin(self) -> None:
-        """Start the detector and reserve a block of incarnations. Raises as :func:`reserve_incarnations` does."""
+        """Start the failure detector, and reserve a block of incarnation numbers on disk.
+
+        Raises as :func:`reserve_incarnations` does.
+        """
         self.swim.begin(self._state.now_s())
         self._ceiling = await reserve_incarnations(self._state.env, self.swim.incarnation)
 
@@ -93,7 +97,10 @@ class DetectorDriver:
         return counters
 
     def arm(self) -> None:
-        """Set the shared timer to the next deadline of the detector or gossip. Call this after either gets an input."""
+        """Set the shared timer to the next deadline of the failure detector or gossip.
+
+        Call this after either gets an input.
+        """
         if not self._state.running:
             return
         due_s = min(self.swim.due_s, self.gossip.due_s, self._seek_s)
@@ -123,7 +130,10 @@ class DetectorDriver:
         self.arm()
 
     def _seek(self, now_s: float) -> None:
-        """Ping offline members once per base period. The detector's own period grows while no node replies."""
+        """Ping offline members once per configured probe period.
+
+        The failure detector's own period grows while no node replies.
+        """
         state = self._state
         sought = state.leads or not state.is_member or state.acting_master() is None
         # Without a master every node pings, spread over eight periods so that a large cluster is not flooded.
@@ -164,13 +174,16 @@ class DetectorDriver:
             raise BadRequest(f"event: {error}") from None
 
     def told_of(self, source: str, name: str, incarnation: int) -> None:
-        """Handle a report, sent by ``source`` to this node as the master, that it suspects the member ``name``."""
+        """Handle a report from ``source`` that it suspects the member ``name`` of having failed.
+
+        Such reports are sent to the master, the leader of the membership Raft group.
+        """
         if self._state.running:
             self.perform(self.swim.hear(Rumour(name, swim.SUSPECT, incarnation, (source,)), self._state.now_s()))
             self.arm()
 
     def track(self, member: Member) -> None:
-        """Start or stop monitoring a member in the failure detector, according to its state in the view."""
+        """Start or stop monitoring a member in the failure detector, according to its state in the membership view."""
         if member.name == self._state.name:
             return
         self._pinged[member.name] = NOT_TIMED
@@ -180,12 +193,14 @@ class DetectorDriver:
             self.swim.remove(member.name, lost=member.state is NodeState.OFFLINE)
 
     def rise(self, above: int) -> None:
-        """Increase this node's incarnation to a value greater than ``above``, reserving more on disk if necessary."""
+        """Increase this node's incarnation number above ``above``, reserving more numbers on disk if necessary."""
         self.swim.rise(above)
         self._extend_incarnations()
 
     def perform(self, effects: Sequence[swim.Effect]) -> None:
-        """Perform the effects that the failure detector returned: send messages, publish events and wake the leader."""
+        """Perform the effects that the failure detector returned: send messages, publish events and trigger a round of
+        membership decisions.
+        """
         state, events = self._state, self._state.env.events
         for effect in effects:
             match effect:

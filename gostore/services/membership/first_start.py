@@ -12,7 +12,7 @@ the node derives an incarnation from the clock, which is higher than any that a 
 
 *Without contacts*, it would bootstrap a cluster. The members of an existing cluster keep pinging offline members, so
 the node first listens at its address for a while. It queries any node that addresses it by name, and joins the cluster
-of that node.
+of that node if its member list contains the name.
 
 The setting ``cls.arrival_s`` limits the time for all this. A launcher that creates a new cluster sets it to 0.
 """
@@ -62,7 +62,8 @@ class FirstStartResult(NamedTuple):
 
 
 async def discover_cluster(env: Env, config: NodeConfig) -> FirstStartResult:
-    """Find out whether a cluster already knows this node's name, and return its minimum incarnation and contacts.
+    """Find out whether a cluster already knows this node's name, and return the incarnation number to exceed and the
+    addresses to join through.
 
     Takes at most ``config.cls.arrival_s``, and one round trip if a node replies. Raises :class:`AlreadyExists` if
     another node with this name is running.
@@ -76,7 +77,9 @@ async def discover_cluster(env: Env, config: NodeConfig) -> FirstStartResult:
 
 
 def _others(env: Env, config: NodeConfig) -> list[Address]:
-    """Return the configured contacts except this node, which may be listed in a configuration that all nodes share."""
+    """Return the configured addresses to join through, except this node, which may be listed in a configuration that
+    all nodes share.
+    """
     own = (config.host, config.advertise, env.own_address(config.host))
     contacts = [Address(*split_host_port("join", entry), 0) for entry in config.join]
     return [contact for contact in contacts if contact.tcp_port != config.tcp_port or contact.host not in own]
@@ -127,7 +130,9 @@ async def _status(asker: Endpoint, at: Address) -> Mapping[str, Any]:
 
 
 async def _incarnation_floor(env: Env, config: NodeConfig, asker: Endpoint, status: Mapping[str, Any]) -> int:
-    """Return the highest incarnation that this node's name may have used according to ``status``, or 0 if it is new."""
+    """Return the highest incarnation that this node's name may have used according to another node's ``status`` report,
+    or 0 if it is new.
+    """
     known = status["members"].get(env.name)
     if known is None:
         return 0
@@ -168,7 +173,7 @@ def _addresses(members: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 
 
 class _EmptyResolver:
-    """A resolver that knows no addresses, for the temporary endpoints."""
+    """A resolver of node names that knows no addresses, for the temporary RPC endpoints of a node's first start."""
 
     def address(self, name: str) -> Address | None:
         return None
@@ -176,7 +181,10 @@ class _EmptyResolver:
 
 @asynccontextmanager
 async def _open(env: Env, config: NodeConfig, name: str) -> AsyncIterator[Endpoint]:
-    """Open a temporary endpoint without services. It binds the node's ports only if ``name`` is the node's name."""
+    """Open a temporary RPC endpoint without services, for inquiries before the first join.
+
+    It binds the node's ports only if ``name`` is the node's name.
+    """
     own = Env(
         name, env.clock, env.rng, env.disk, env.log, own_address=env.own_address, entropy=env.entropy, aes=env.aes
     )

@@ -9,12 +9,13 @@ many again every period. It stops after a number of transmissions that is logari
 carries its *path*, the names of all nodes that forwarded it. The path is there for study, and keeps the item from being
 sent back to its last hops. An event that was seen before is a duplicate and is not forwarded.
 
-*Anti-entropy* (1.3) is reliable. Every probe carries the epoch of the sender's view. A node that sees a later epoch
-than its own, and does not catch up through rumours within ``patience_s``, *pulls* the whole view.
+*Anti-entropy* (1.3) is reliable. Every probe carries the epoch of the sender's membership view. A node that sees a
+later epoch than its own, and does not catch up through rumours within ``patience_s``, *pulls* the whole view.
 
-Only events that the masters have committed are spread, so each epoch has one event. Events are applied in order: one
-that arrives early is buffered until its predecessors have arrived. If an event has the next epoch but does not continue
-the local view's digest (the view was read from disk and is not one of the running cluster), the member pulls.
+Only events that the masters (the Raft group that replicates the membership) have committed are spread, so each epoch
+has one event. Events are applied in order: one that arrives early is buffered until its predecessors have arrived. If
+an event has the next epoch but does not continue the local view's digest (the view was read from disk and is not one of
+the running cluster), the member pulls.
 """
 
 from __future__ import annotations
@@ -44,7 +45,9 @@ PATH_MAX: Final = 32
 
 
 class ChainedEvent(Protocol):
-    """The interface of a gossiped event, which turns the view (epoch - 1, previous) into the view (epoch, digest)."""
+    """The interface of a gossiped event, which turns the membership view (epoch - 1, previous) into the view (epoch,
+    digest).
+    """
 
     @property
     def epoch(self) -> int: ...
@@ -93,7 +96,9 @@ PROFILES: Final[dict[str, GossipTunables]] = {
 
 @dataclass(frozen=True, slots=True)
 class Item(Generic[E]):
-    """An event being gossiped, with the ``path`` of nodes that forwarded it, starting with the master."""
+    """A membership event being gossiped, with the ``path`` of nodes that forwarded it, starting with the master (the
+    leader of the membership Raft group).
+    """
 
     event: E
     path: tuple[str, ...]
@@ -101,7 +106,9 @@ class Item(Generic[E]):
 
 @dataclass(frozen=True, slots=True)
 class DeliverEvent(Generic[E]):
-    """The effect "apply this event now". ``path`` lists the nodes that forwarded it and ends with this member."""
+    """The effect "apply this membership event now". ``path`` lists the nodes that forwarded it and ends with this
+    member.
+    """
 
     event: E
     path: tuple[str, ...]
@@ -117,7 +124,7 @@ class SendGossip(Generic[E]):
 
 @dataclass(frozen=True, slots=True)
 class PullView:
-    """The effect "fetch the whole view from ``source``", whose view is newer than this member's."""
+    """The effect "fetch the whole membership view from ``source``", whose view is newer than this member's."""
 
     source: str
 
@@ -149,12 +156,18 @@ class Gossip(Generic[E]):
         self.counts = dict.fromkeys(("told", "delivered", "duplicates", "stale", "held", "unfit", "pulls"), 0)
 
     def publish(self, event: E, members: int, now_s: float) -> None:
-        """Start spreading an event that this node created and has already applied. ``members`` is the cluster size."""
+        """Start spreading a membership event that this node created and has already applied.
+
+        ``members`` is the cluster size.
+        """
         self._is_new(event.epoch)
         self._enqueue(Item(event, (self.name,)), members, now_s)
 
     def is_duplicate(self, epoch: int) -> bool:
-        """Return whether the event of this epoch was seen before, and if so count it. It can then be discarded."""
+        """Return whether the membership event of this epoch was seen before, and if so count it.
+
+        It can then be discarded.
+        """
         seen = epoch in self._seen
         self.counts["duplicates"] += seen
         return seen
@@ -162,7 +175,10 @@ class Gossip(Generic[E]):
     def receive(
         self, source: str, items: Sequence[Item[E]], version: Version, members: int, now_s: float
     ) -> list[DeliverEvent[E] | PullView]:
-        """Process items from ``source``, given the local view's ``version``. Deliveries come in epoch order."""
+        """Process gossip items from ``source``, and return the effects.
+
+        ``version`` is the (epoch, digest) of the local membership view. Events are delivered in epoch order.
+        """
         effects: list[DeliverEvent[E] | PullView] = []
         for item in sorted(items, key=lambda item: item.event.epoch):
             event = item.event
@@ -180,14 +196,17 @@ class Gossip(Generic[E]):
         return effects
 
     def heard(self, source: str, theirs: int, ours: int, now_s: float) -> None:
-        """Record that a probe or ack showed ``source`` at epoch ``theirs``. Schedule a pull if ``ours`` is older."""
+        """Record that a probe or ack showed ``source`` at the membership epoch ``theirs``.
+
+        If this node's epoch ``ours`` is older, schedule a fetch of the whole membership view.
+        """
         if theirs > ours and (self._behind is None or theirs > self._behind[0]):
             if self._behind is None:
                 self._pull_s = now_s + self.tunables.patience_s
             self._behind = (theirs, source)
 
     def adopted(self, version: Version, members: int, now_s: float) -> list[DeliverEvent[E] | PullView]:
-        """Deliver the buffered events that follow ``version``, after the node has installed a whole view."""
+        """Deliver the buffered events that follow ``version``, after the node has installed a whole membership view."""
         effects: list[DeliverEvent[E] | PullView] = []
         self._release(version, members, now_s, effects)
         return effects
@@ -198,7 +217,10 @@ class Gossip(Generic[E]):
         return min(self._tell_s, self._pull_s)
 
     def tick(self, peers: Sequence[str], now_s: float) -> list[SendGossip[E] | PullView]:
-        """Return the gossip messages and the pull that are due. ``peers`` lists the other live members."""
+        """Return the effects that are due: gossip messages, and a fetch of the whole membership view.
+
+        ``peers`` lists the other live members.
+        """
         effects: list[SendGossip[E] | PullView] = []
         if self._pull_s <= now_s:
             self._pull_s = math.inf
@@ -228,7 +250,10 @@ class Gossip(Generic[E]):
         self.heard(source, item.event.epoch, 0, now_s)
 
     def _reject_and_pull(self, event: E, source: str) -> PullView:
-        """Discard an event that does not continue the local view, and pull the whole view. The event may come again."""
+        """Discard an event that does not continue the local membership view, and pull the whole view.
+
+        The event may come again.
+        """
         self.counts["unfit"] += 1
         self._seen.pop(event.epoch, None)
         self._behind = None
@@ -243,7 +268,9 @@ class Gossip(Generic[E]):
         return event.epoch, event.digest
 
     def _release(self, version: Version, members: int, now_s: float, effects: list[DeliverEvent[E] | PullView]) -> None:
-        """Deliver the buffered events that now follow ``version``, and discard those that are obsolete."""
+        """Deliver the buffered membership events that now follow the view ``version`` (epoch, digest), and discard
+        those that are obsolete.
+        """
         while (buffered := self._held.pop(version[0] + 1, None)) is not None:
             item, source = buffered
             if item.event.previous != version[1]:

@@ -2,8 +2,9 @@
 
 A node distinguishes these situations:
 
-*No saved view, no contacts*: it is the first node of a new cluster. It bootstraps the masters' Raft group alone and
-becomes its leader immediately. Its first event makes it a member.
+*No saved membership view, no contacts* (addresses to join through): it is the first node of a new cluster. It
+bootstraps the masters' Raft group, which replicates the membership, alone and becomes its leader immediately. Its first
+event makes it a member.
 
 *No saved view, contacts given*: it sends a join request to each contact in turn. A contact redirects it to the master,
 whose reply contains the whole view.
@@ -63,9 +64,9 @@ class JoinTimeouts:
 class JoinProcedure:
     """The procedure by which one node bootstraps, joins or rejoins its cluster.
 
-    The callback ``adopt`` installs a view received from the named node. ``rise`` increases this node's incarnation
-    above the given one. ``wait_member`` returns once this node is a member. ``left`` is called if this node was removed
-    from the cluster.
+    The callback ``adopt`` installs a membership view received from the named node. ``rise`` increases this node's
+    incarnation above the given one. ``wait_member`` returns once this node is a member. ``left`` is called if this node
+    was removed from the cluster.
     """
 
     def __init__(
@@ -139,7 +140,9 @@ class JoinProcedure:
                 state.env.fatal(f"cannot join again: {error.message}")
 
     def _known(self) -> list[str | Address]:
-        """Return the nodes to send join requests to: the masters, other members in random order, then the contacts."""
+        """Return the nodes to send join requests to: the voters of the membership Raft group, other members in random
+        order, then the configured addresses.
+        """
         state, view = self._state, self._state.view
         others = [name for name, member in view.members.items() if member.state is not NodeState.LEFT]
         state.env.rng.shuffle(others)
@@ -196,7 +199,9 @@ class JoinProcedure:
                 return
 
     async def _why_silent(self, last: GoStoreError) -> str:
-        """Probe each contact if the last request got no reply, and return the diagnoses as a message suffix."""
+        """Probe each configured join address if the last join request got no reply, and return the diagnoses as a
+        message suffix.
+        """
         if not isinstance(last, Timeout | Unreachable):
             return ""
         contacts = [contact for contact in self._contacts() if isinstance(contact, Address)]
@@ -205,7 +210,10 @@ class JoinProcedure:
         return "".join(f"; {text}" for text in diagnoses)
 
     async def _ask_to_join(self, contact: str | Address, timeout_s: float) -> None:
-        """Send one join request and install the view in the reply, which may come from the master. It is idempotent."""
+        """Send one join request and install the membership view in the reply. The request is idempotent.
+
+        After a redirect, the reply comes from the master (the leader of the membership Raft group).
+        """
         state, join = self._state, self._state.join_request()
         founding = state.view.founding
         try:
@@ -278,7 +286,8 @@ def plan_replacement(known: Member | None, join: JoinRequest) -> DepartureReques
 
 
 def all_offline(view: View) -> View:
-    """Return the view with which a restarted node begins: its saved view with every live member marked offline.
+    """Return the membership view with which a restarted node begins: its saved view with every live member marked
+    offline.
 
     The result keeps the epoch but has digest 0, so the running cluster's view of the same epoch supersedes it.
     """

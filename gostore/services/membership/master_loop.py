@@ -1,4 +1,6 @@
-"""The master's control loop: batches membership requests, confirms failures, and commits the resulting events.
+"""The control loop of the master, the leader of the Raft group that replicates the membership.
+
+The loop batches membership requests, confirms failures, and commits the resulting events.
 
 :mod:`gostore.services.membership.decision_rules` makes the decisions. The loop runs on every node, but is idle except
 on the leader of the masters' Raft group.
@@ -88,7 +90,11 @@ class MasterLoop:
         """The version of the view whose members were last queried for their setting ``ring.replicas``."""
 
     def wake(self) -> None:
-        """Trigger a round of the loop, because the view or the group has changed or a member was found dead."""
+        """Trigger a round of the loop that decides on membership changes.
+
+        Reasons include a queued request, a member found dead, and a change of the membership view or of the Raft group
+        that replicates it.
+        """
         self._wake.set()
 
     def stop(self, error: GoStoreError) -> None:
@@ -96,7 +102,10 @@ class MasterLoop:
         self._refuse(error)
 
     def require(self, call: Call) -> None:
-        """Return if this node is the master, else redirect the call. Raises :class:`Unavailable` if there is none."""
+        """Return if this node is the master (the leader of the membership Raft group), else redirect the call.
+
+        Raises :class:`Unavailable` if no master is known.
+        """
         state = self._state
         if state.leads:
             return
@@ -107,7 +116,8 @@ class MasterLoop:
         call.redirect(master)
 
     async def decide(self, call: Call, request: Request) -> int:
-        """Queue a request for the master's decision, and return the epoch in which it has taken effect.
+        """Queue a membership request for decision by the master (the leader of the membership Raft group), and return
+        the epoch in which it has taken effect.
 
         Redirects the call if this node is not the master. Raises the error with which the request is rejected.
         """
@@ -125,7 +135,7 @@ class MasterLoop:
         raise Unavailable("the master is changing; try again later")
 
     async def run(self) -> None:
-        """Run a round of the master's work each time the loop is woken, until the task is cancelled."""
+        """Run a round of membership decisions each time this loop is woken, until the task is cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -139,7 +149,11 @@ class MasterLoop:
                 await asyncio.sleep(SPACING_S * len(before.members))
 
     async def _lead(self) -> None:
-        """Run one round: confirm failures, decide on requests, bring members online and reconfigure the masters."""
+        """Run one round as the leader of the Raft group that replicates the membership.
+
+        A round confirms failures, decides on requests, brings members online and reconfigures that group. A node that
+        does not lead only rejects the queued requests.
+        """
         state = self._state
         if not state.leads:
             self._deaths = []
@@ -158,9 +172,9 @@ class MasterLoop:
         self._set_alarm(min((when_s for when_s in (recheck_s, due_s) if when_s is not None), default=None))
 
     async def _decide_all(self) -> bool:
-        """Commit events until nothing is left to decide. Return False if this node lost the leadership.
+        """Commit membership events until nothing is left to decide. Return False if this node lost the leadership.
 
-        Raises the errors of the Raft group, and the error with which this node's own join is rejected.
+        Raises the errors of the membership Raft group, and the error with which this node's own join is rejected.
         """
         state = self._state
         while state.leads:
@@ -213,7 +227,7 @@ class MasterLoop:
         ``leads``, and ``complete``.
 
         ``complete`` means that every member that should vote is a voter; only the leader can determine this. A node
-        outside the group reports the members that its view chooses as voters.
+        outside the group reports the members that its membership view chooses as voters.
         """
         state = self._state
         return {
@@ -223,7 +237,9 @@ class MasterLoop:
         }
 
     def _no_master_error(self) -> Unavailable:
-        """Return the error for a cluster without a master, with the cause and the remedy."""
+        """Return the error for a cluster without a master (a leader of the membership Raft group), with the cause and
+        the remedy.
+        """
         state = self._state
         voters = state.group.configuration.voters or state.view.masters
         live = [name for name, member in state.view.members.items() if member.live and name not in state.suspected()]
@@ -239,9 +255,11 @@ class MasterLoop:
     # Confirming failures
 
     def _look_for_the_dead(self) -> float | None:
-        """Start a final probe of the members found dead, and return the time at which to check again.
+        """Start a final probe of the members that the failure detector found dead, and return the time at which to
+        check again.
 
-        Returns ``None`` if no member was found dead, or if a final probe is running, whose end wakes the leader.
+        Returns ``None`` if no member was found dead, or if a final probe is running, whose end triggers the next round
+        of membership decisions.
         """
         called = [death.name for death in self._deaths]
         dead = {name: incarnation for name, incarnation in self._state.found_dead().items() if name not in called}
@@ -256,7 +274,9 @@ class MasterLoop:
         return None
 
     def _take_deaths(self) -> list[DeathReport]:
-        """Remove and return the deaths to declare, omitting members that have replied since the final probe."""
+        """Remove and return the queued requests to declare members dead, omitting members that have replied since their
+        final probe.
+        """
         dead = self._state.found_dead()
         deaths, self._deaths = self._deaths, []
         return [death for death in deaths if dead.get(death.name) == death.incarnation]
@@ -264,8 +284,8 @@ class MasterLoop:
     async def _last_call(self, dead: dict[str, int]) -> None:
         """Probe the members found dead one final time, and queue those that do not reply to be declared dead.
 
-        The leader first confirms that a majority of the masters follows it, so that a partitioned leader cannot declare
-        the others dead.
+        The leader first confirms that a majority of the membership Raft group follows it, so that a partitioned leader
+        cannot declare the others dead.
         """
         state = self._state
         answers = await asyncio.gather(*(self._call(name) for name in dead))
@@ -296,7 +316,7 @@ class MasterLoop:
 
     async def _change_group(self) -> None:
         """Reconfigure the Raft group that replicates the membership, one step at a time, until it has the voters that
-        the view chooses.
+        the membership view chooses.
         """
         state = self._state
         try:
@@ -340,7 +360,10 @@ class MasterLoop:
         self._set_alarm(self._pause_until_s)
 
     def _set_alarm(self, when_s: float | None) -> None:
-        """Schedule the next round for this time, replacing any earlier schedule. ``None`` only cancels it."""
+        """Schedule the next round of membership decisions for this time, replacing any earlier schedule.
+
+        ``None`` only cancels it.
+        """
         if self._alarm is not None:
             self._alarm.cancel()
             self._alarm = None

@@ -1,4 +1,5 @@
-"""The state shared within a node's membership service: its view, failure detector and replica of the masters' group.
+"""The state shared within a node's membership service: its membership view, failure detector and replica of the Raft
+group that replicates the membership.
 
 :class:`~gostore.services.membership.service.MembershipService` creates this object and installs new views in it. The
 detector's driver, the leader's loop and the join procedure receive it, along with the callbacks they need, instead of
@@ -30,10 +31,11 @@ MASTERS_GROUP: Final = 1 << 16
 class MembershipState:
     """The state shared by the parts of one node's membership service.
 
-    ``view`` is the latest view that this node has installed. ``is_member`` is whether the node's current incarnation is
-    a live member in it. ``running`` is true between start and stop. ``rest_port`` and ``weight`` are announced when the
-    node joins. ``policy`` is the placement with which this node would bootstrap a cluster, or None for the default. The
-    callback ``committed`` is called with every view that the masters commit.
+    ``view`` is the latest membership view that this node has installed. ``is_member`` is whether the node's current
+    incarnation is a live member in it. ``running`` is true between start and stop. ``rest_port`` and ``weight`` are
+    announced when the node joins. ``policy`` is the key placement policy with which this node would bootstrap a
+    cluster, or None for the default. The callback ``committed`` is called with every view that the membership Raft
+    group commits.
     """
 
     def __init__(
@@ -71,7 +73,10 @@ class MembershipState:
         self._busy: dict[str, asyncio.Task[None]] = {}
 
     def _commit(self, event: NodeEvent | None, view: View) -> None:
-        """Forward a committed view to the service, except while the group restores its snapshot before the start."""
+        """Forward a committed membership view to the membership service.
+
+        Views are not forwarded while the membership Raft group restores its snapshot before the start.
+        """
         if self.running:
             self._committed(event, view)
 
@@ -79,7 +84,7 @@ class MembershipState:
 
     @property
     def incarnation(self) -> int:
-        """This node's current incarnation: that of its endpoint, or higher after it has refuted suspicions."""
+        """This node's current incarnation number: that of its RPC endpoint, or higher after refuting suspicions."""
         return self.swim.incarnation
 
     @property
@@ -117,8 +122,9 @@ class MembershipState:
 
     @property
     def committed(self) -> View:
-        """The latest view in this node's replica of the membership Raft group. On the leader, it is the latest that
-        exists.
+        """The latest membership view in this node's replica of the membership Raft group.
+
+        On the leader, it is the latest that exists.
         """
         return self.machine.view
 
@@ -139,8 +145,8 @@ class MembershipState:
     def look_for_leaders(self, suspected: str) -> None:
         """Wake quiescent Raft groups that the ``suspected`` node leads, so that they can elect new leaders.
 
-        If this node is the master, also wake the masters' group, so that this node steps down if it is the one that is
-        partitioned.
+        If this node leads the Raft group that replicates the membership, also wake that group, so that this node steps
+        down if it is the one that is partitioned.
         """
         self.groups.wake(suspected)
         if self.leads:
@@ -156,7 +162,9 @@ class MembershipState:
     # Other members
 
     def found_dead(self) -> dict[str, int]:
-        """Return name -> incarnation of the members that this node found dead but the master has not declared dead."""
+        """Return name -> incarnation of the members that this node's failure detector found dead, but that the cluster
+        has not yet declared dead.
+        """
         return self.swim.in_status(swim.DEAD)
 
     def suspected(self) -> list[str]:

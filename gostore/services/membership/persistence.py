@@ -1,7 +1,8 @@
 """The membership state that a node persists across restarts: its incarnation, its disk id and the events it has seen.
 
 The events are records of group :data:`GROUP` in the node's write-ahead log, with an occasional snapshot of the whole
-view. The group's index counts records. The epoch is stored in the record, because a pulled view may skip epochs.
+membership view. The group's index counts records. The epoch is stored in the record, because a pulled view may skip
+epochs.
 
 A record's kind identifies its format, so a later format uses another kind. A later format of the incarnation file
 begins with ``v`` and its version.
@@ -112,7 +113,7 @@ async def _write(env: Env, ceiling: int, mark: str) -> None:
 
 
 class MembershipLog:
-    """The membership events and view snapshots that one node has persisted in its write-ahead log."""
+    """The membership events and snapshots of the membership view that one node has persisted in its write-ahead log."""
 
     def __init__(self, wal: Wal) -> None:
         self._wal = wal
@@ -120,11 +121,11 @@ class MembershipLog:
 
     @property
     def empty(self) -> bool:
-        """Whether no view was ever saved, which means that this node has never been a member."""
+        """Whether no membership view was ever saved, which means that this node has never been a member."""
         return self._wal.last_index(GROUP) == 0
 
     def load(self, cache: RingCache) -> View | None:
-        """Replay the log and return the last saved view, or ``None`` for a new node.
+        """Replay the log and return the last saved membership view, or ``None`` for a new node.
 
         Raises :class:`Corrupt` for a damaged record and :class:`NotSupported` for a record of another format.
         """
@@ -148,7 +149,7 @@ class MembershipLog:
         return view
 
     def append_event(self, event: NodeEvent, view: View) -> None:
-        """Append an event to the log, or a snapshot of the resulting ``view`` if one is due.
+        """Append a membership event to the log, or a snapshot of the resulting membership ``view`` if one is due.
 
         The record is durable only after :meth:`sync`. Raises :class:`Unavailable`.
         """
@@ -159,7 +160,7 @@ class MembershipLog:
             self._append(event.to_wire(), EVENT)
 
     def append_view(self, view: View) -> None:
-        """Append a snapshot of the view, and truncate the records before it."""
+        """Append a snapshot of the membership view, and truncate the records before it."""
         index = self._append(view.to_wire(), SNAPSHOT)
         self._wal.truncate_prefix(GROUP, index)
         self._since_snapshot = 0

@@ -1,8 +1,9 @@
-"""The membership service: connects the pure cores, performs their effects, and reports view changes in order.
+"""The membership service: connects the I/O-free protocol components, performs their effects, and reports changes of the
+membership view in order.
 
-It has four cores. :mod:`gostore.services.membership.swim` detects failures,
-:mod:`gostore.services.membership.decision_rules` decides on changes, the masters' Raft group commits them, and
-:mod:`gostore.services.membership.gossip` spreads the committed events.
+It has four such components. :mod:`gostore.services.membership.swim` detects failures,
+:mod:`gostore.services.membership.decision_rules` decides on changes, a Raft group of selected members (the *masters*)
+commits them, and :mod:`gostore.services.membership.gossip` spreads the committed events.
 
 The view changes in only two ways, both atomic (without an ``await``): an event that continues it is applied, or a newer
 view is adopted as a whole. The event or view comes from the Raft group (on the masters) or from another member.
@@ -63,9 +64,10 @@ ASK_PAUSE_S: Final = 0.1
 class MembershipService:
     """The membership service of one node, which also resolves node names to addresses for the RPC layer.
 
-    Register it with the endpoint, then call :meth:`start`. ``groups`` drives the masters' Raft group and must be
-    started first. ``policy`` is the placement with which a new cluster starts, or ``None`` for the default. ``cache``
-    is shared by the nodes of one process. ``rest_port`` may be set before :meth:`start`.
+    Register it with the endpoint, then call :meth:`start`. ``groups`` drives the Raft group that replicates the
+    membership, and must be started first. ``policy`` is the key placement policy with which a new cluster starts, or
+    ``None`` for the default. ``cache``, a cache of hash rings and membership views, is shared by the nodes of one
+    process. ``rest_port`` may be set before :meth:`start`.
     """
 
     def __init__(
@@ -112,10 +114,10 @@ class MembershipService:
     async def start(self) -> None:
         """Join the cluster, and return once this node is a member: joining, connecting or online.
 
-        The event ``node_ready`` reports when it is online. Without saved state and without contacts, the node
-        bootstraps a cluster. After a restart of the whole cluster, it waits indefinitely for a quorum of the masters.
-        Raises :class:`AlreadyExists` if the name is taken, :class:`Unavailable` if a new node cannot reach any other,
-        and :class:`Corrupt` for a damaged log.
+        The event ``node_ready`` reports when it is online. Without saved state and without addresses to join through,
+        the node bootstraps a cluster. After a restart of the whole cluster, it waits indefinitely for a quorum of the
+        Raft group that replicates the membership. Raises :class:`AlreadyExists` if the name is taken,
+        :class:`Unavailable` if a new node cannot reach any other, and :class:`Corrupt` for a damaged log.
         """
         await self._detection.begin()
         saved = self._history.load(self.cache)
@@ -165,11 +167,14 @@ class MembershipService:
         self.on_left()
 
     async def expel(self, name: str, incarnation: int) -> None:
-        """Remove an offline member that will not return. Raises the errors of the master."""
+        """Remove an offline member that will not return.
+
+        Raises the error with which the master (the leader of the membership Raft group) rejects this.
+        """
         await self._ask_master("retire", name, incarnation)
 
     async def disconnect(self) -> None:
-        """Announce a temporary stop, so that the node leaves the rings now and not after its failure is detected."""
+        """Announce a temporary stop, so that the node leaves the hash rings now, not after its failure is detected."""
         await self._hand_over()
         await self._depart(NodeState.DISCONNECTING)
 
@@ -203,7 +208,9 @@ class MembershipService:
             self.env.log.info("%s stops waiting for the handover: %s", self.name, error)
 
     async def _ask_master(self, function: str, *args: Any) -> int:
-        """Call a remote function of the master, retrying while there is none, and return the epoch in its reply."""
+        """Call a remote function of the master (the leader of the membership Raft group), retrying while there is none,
+        and return the epoch in its reply.
+        """
         deadline_s = self._state.now_s() + self.config.comm.timeout_s
         while True:
             try:
@@ -219,12 +226,12 @@ class MembershipService:
 
     @property
     def view(self) -> View:
-        """The latest view that this node has installed."""
+        """The latest membership view that this node has installed."""
         return self._state.view
 
     @property
     def is_member(self) -> bool:
-        """Whether this node's current incarnation is a live member in its own view."""
+        """Whether this node's current incarnation is a live member in its own membership view."""
         return self._state.is_member
 
     @property
@@ -263,11 +270,13 @@ class MembershipService:
         return self._leader.voting()
 
     def statistics(self) -> dict[str, Any]:
-        """Return the epoch, the numbers of rings built and ``messages`` sent, and the counters of SWIM and gossip."""
+        """Return the membership epoch, the numbers of hash rings built and ``messages`` sent, and the counters of SWIM
+        and gossip.
+        """
         return {"epoch": self.view.epoch, "rings_built": self.cache.built, **self._detection.statistics()}
 
     async def wait_view(self, predicate: Callable[[View], bool], timeout_s: float) -> View:
-        """Wait for a view for which ``predicate`` holds, and return it. Raises :class:`Timeout`."""
+        """Wait for a membership view for which ``predicate`` holds, and return it. Raises :class:`Timeout`."""
         return await self._waiters.wait(lambda: self.view, predicate, timeout_s)
 
     async def wait_member(self) -> None:
@@ -275,7 +284,8 @@ class MembershipService:
         await self._waiters.wait(lambda: self.view, lambda view: self.is_member, None)
 
     async def set_placement(self, policy: PolicySource | None) -> int:
-        """Replace the placement of the global ring on all nodes (``None`` for the default), and return the new epoch.
+        """Replace the policy that assigns keys to nodes (the placement of the global ring) on all nodes (``None`` for
+        the default), and return the new epoch.
 
         Raises :class:`PolicyError`, and changes nothing, if the class is not a valid placement.
         """
@@ -289,7 +299,8 @@ class MembershipService:
     async def join(
         self, call: Call, address: list[Any], rest_port: int, incarnation: int, weight: float, disk: str
     ) -> list[Any]:
-        """Admit the calling node to the cluster, and return ``[master, view]``.
+        """Admit the calling node to the cluster, and return ``[master, view]``: the leader of the membership Raft
+        group, and the membership view.
 
         ``call.data`` identifies the cluster to which the node already belongs (:attr:`View.founding`). A node from
         another cluster with the same name is rejected, because this cluster would overwrite its data.
@@ -318,7 +329,10 @@ class MembershipService:
         return [self.name, self.view.to_wire()]
 
     def _refused_itself(self, error: GoStoreError) -> None:
-        """Handle the rejection of this node's own join request while it leads. A permanent rejection is fatal."""
+        """Handle the rejection of this node's own join request while it leads the membership Raft group.
+
+        A permanent rejection is fatal.
+        """
         if isinstance(error, AlreadyExists):
             error = self._admission.refused(error)
         if isinstance(error, AlreadyExists | BadRequest):
@@ -326,7 +340,7 @@ class MembershipService:
 
     @remote
     async def depart(self, call: Call, incarnation: int, state: str) -> int:
-        """Record that the calling member is disconnecting, is leaving or has left, and return the epoch."""
+        """Record that the calling member is disconnecting, is leaving or has left, and return the membership epoch."""
         departures = (NodeState.DISCONNECTING, NodeState.LEAVING, NodeState.LEFT)
         if state not in departures:
             raise BadRequest(f"state = {state!r}: allowed are {', '.join(departures)}")
@@ -345,14 +359,17 @@ class MembershipService:
 
     @remote
     async def retire(self, call: Call, name: str, incarnation: int) -> int:
-        """Declare that an offline member has left the cluster, and return the epoch."""
+        """Declare that an offline member has left the cluster, and return the membership epoch."""
         if self._state.leads and (member := self._state.committed.members.get(name)) is not None and member.live:
             raise Unavailable(f"{name} is {member.state} again")
         return await self._leader.decide(call, DepartureRequest(name, incarnation, NodeState.LEFT))
 
     @remote
     async def install_placement(self, call: Call, policy: dict[str, Any]) -> int:
-        """Install a placement, given as ``{"name", "source"}``, on all nodes. Return the first epoch that uses it."""
+        """Install a key placement policy, given as ``{"name", "source"}``, on all nodes.
+
+        Return the first membership epoch that uses it.
+        """
         self._leader.require(call)
         try:
             source = PolicySource.from_wire(policy)
@@ -364,7 +381,8 @@ class MembershipService:
 
     @remote
     async def state(self, call: Call, epoch: int) -> dict[str, Any]:
-        """Serve an anti-entropy pull: return the ``master`` known here, and this node's ``view``.
+        """Serve an anti-entropy pull: return the ``master`` (leader of the membership Raft group) known here, and this
+        node's membership ``view``.
 
         The view is ``None`` unless this node is a member and its view is newer than ``epoch``.
         """
@@ -373,7 +391,10 @@ class MembershipService:
 
     @remote
     async def last_call(self, call: Call) -> bool:
-        """Answer the master's final probe before it declares this node offline: return whether it is a live member."""
+        """Answer the final probe before this node is declared offline: return whether it is a live member.
+
+        The leader of the membership Raft group sends this probe.
+        """
         return self.is_member
 
     # Remote functions: gossip and probes (one-way messages)
@@ -408,13 +429,18 @@ class MembershipService:
 
     @remote
     def report(self, call: Call, name: str, incarnation: int) -> None:
-        """Receive a suspicion that a member sent directly to the master, which is faster than the rumour."""
+        """Receive a member's report that it suspects another of having failed.
+
+        Members send it directly to the master (the leader of the membership Raft group), which is faster than gossip.
+        """
         self._detection.told_of(call.source, name, incarnation)
 
     # Callbacks for the parts of this service
 
     def _vouch(self, name: str) -> None:
-        """Clear the suspicion of a member that was found dead but has answered the master's final probe."""
+        """Clear the suspicion of a member that was found dead but has answered the final probe that precedes declaring
+        it offline.
+        """
         self._detection.perform(self._detection.swim.vouch(name))
 
     def _rise(self, above: int) -> None:
@@ -428,10 +454,9 @@ class MembershipService:
     # Installing views
 
     def _committed(self, event: NodeEvent | None, view: View) -> None:
-        """Install a view that the membership Raft group has committed. ``event`` produced it, or is None for a
-        snapshot.
+        """Install a membership view that the membership Raft group has committed.
 
-        This is called only on the replicas of that group.
+        ``event`` produced it, or is None for a snapshot. This is called only on the replicas of that group.
         """
         if view.epoch <= self.view.epoch:
             return
@@ -451,7 +476,9 @@ class MembershipService:
         self._detection.arm()
 
     def _follow(self, effects: Sequence[gossip.DeliverEvent[NodeEvent] | gossip.PullView]) -> None:
-        """Perform the effects of gossip: apply events in order, or pull a whole view."""
+        """Perform the effects of gossip: apply membership events in order, or fetch a whole membership view from
+        another member.
+        """
         for effect in effects:
             match effect:
                 case gossip.DeliverEvent(event, path):
@@ -480,7 +507,9 @@ class MembershipService:
             self.env.log.info("%s could not pull the state from %s: %s", self.name, source, error)
 
     def adopt(self, view: View, source: str) -> None:
-        """Install a whole view that was received from the node ``source``, if it is newer than the current one."""
+        """Install a whole membership view that was received from the node ``source``, if it is newer than the current
+        one.
+        """
         if not self._state.running or view.cluster != self.view.cluster:
             return
         if self._is_foreign(view):
@@ -496,7 +525,7 @@ class MembershipService:
         self._detection.arm()
 
     def _is_foreign(self, view: View) -> bool:
-        """Return whether the view belongs to another cluster with the same name.
+        """Return whether the membership view belongs to another cluster with the same name.
 
         Clusters are compared by the initial members of their shards. Until the first members are online there are none,
         so this node's disk id is compared instead.
@@ -578,7 +607,8 @@ class MembershipService:
             self.endpoint.forget(name)
 
     def _update_own_membership(self, me: Member | None) -> None:
-        """Update whether this node's current incarnation is a member, given its record ``me`` in the new view.
+        """Update whether this node's current incarnation is a member, given its record ``me`` in the new membership
+        view.
 
         The node rejoins if it was declared dead, and stops if it was removed or replaced.
         """

@@ -1,4 +1,6 @@
-"""The replicated state machine of the masters' Raft group: it applies membership events and keeps the latest view."""
+"""The replicated state machine of the Raft group that replicates the membership: it applies membership events and keeps
+the latest membership view.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ class MembershipMachine:
     """The membership state machine, which holds the latest committed ``view`` that this replica has applied.
 
     The view is empty before the first event. It may be ahead of the view that the node has installed, or behind it on a
-    node that is not, or no longer, one of the masters.
+    node that is not, or no longer, a member of the Raft group that replicates the membership.
     """
 
     def __init__(self, view: View, committed: Committed) -> None:
@@ -30,9 +32,10 @@ class MembershipMachine:
         self._committed = committed
 
     def apply(self, index: int, payload: bytes) -> bool:
-        """Apply a committed event and return whether it took effect. It is ignored unless it continues the latest view.
+        """Apply a committed membership event and return whether it took effect.
 
-        Raises :class:`Corrupt` if the payload cannot be decoded.
+        It is ignored unless it directly follows the latest membership view. Raises :class:`Corrupt` if the payload
+        cannot be decoded.
         """
         event = unpack(payload)
         if not fits(self.view, event):
@@ -45,12 +48,15 @@ class MembershipMachine:
         """Ignore a log entry that is not a membership event."""
 
     def snapshot(self) -> Iterator[bytes]:
-        """Return a snapshot of the state machine: the serialized current view, as a single chunk."""
+        """Return a snapshot of the state machine: the serialized current membership view, as a single chunk."""
         content: bytes = msgpack.packb(self.view.to_wire())
         return iter((content,))
 
     def restore(self, pieces: list[bytes]) -> None:
-        """Restore the view from a snapshot's chunks, or reset it if there are none. Raises :class:`Corrupt`."""
+        """Restore the membership view from a snapshot's chunks, or reset it if there are none.
+
+        Raises :class:`Corrupt`.
+        """
         if not pieces:
             self.view = self._empty
             return

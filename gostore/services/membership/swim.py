@@ -20,7 +20,7 @@ logarithmic in the number of members. Every message to a suspect includes its su
 Phillips, Currey: "Lifeguard", 2018, section III.C). Two kinds of rumour do not wait for the next probe, but are sent to
 ``indirect`` members immediately: a suspicion, so that they can confirm it, and a refutation. A member that has ever
 been suspected includes its incarnation in every message. Members that joined later know only the incarnation that the
-master admitted, and their rumours about that one would be ignored.
+master (the leader of the membership Raft group) admitted, and their rumours about that one would be ignored.
 
 *A local verdict of death does not change the membership.* It is reported to the service, and only the master takes a
 member off the rings, with a committed event. Until then the dead member is still probed, and an ack from that member
@@ -157,7 +157,7 @@ SUSPICION_DELAYS: Final = 8.0
 
 
 class AdaptiveSwimTunables(SwimTunables):
-    """SWIM parameters with adaptive timeouts: those of a profile, lengthened when the measured delays are high."""
+    """SWIM parameters with adaptive timeouts: the configured ones, lengthened when the measured delays are high."""
 
     __slots__ = ("_base", "_pace")
     _base: SwimTunables
@@ -533,7 +533,10 @@ class Swim:
         return effects
 
     def hear(self, rumour: Rumour, now_s: float) -> list[Effect]:
-        """Process a rumour. If it is new, it is spread further."""
+        """Process a rumour (a gossiped report that a member is alive or suspect).
+
+        If it is new, it is spread further.
+        """
         if rumour.name == self.name:
             if rumour.status != SUSPECT:
                 return []
@@ -586,14 +589,17 @@ class Swim:
     # Rumours
 
     def _announce(self, about: str) -> list[Effect]:
-        """Send the rumours to some members now, instead of with the next probe.
+        """Send these gossiped suspicions or refutations to some members now, instead of with the next probe.
 
         The answers to these pings are ignored.
         """
         return [self._send(name, PING, self._next_seq()) for name in self._sample_helpers(about)]
 
     def _sample_helpers(self, name: str) -> list[str]:
-        """Return ``indirect`` random members (or all, if there are fewer) that are neither dead nor ``name``."""
+        """Return random members that are neither dead nor ``name``, for example to probe ``name`` indirectly.
+
+        The tunable ``indirect`` gives their number; if there are fewer, all are returned.
+        """
         others = [other for other, peer in self._peers.items() if peer.status != DEAD and other != name]
         return self._rng.sample(others, min(self.tunables.indirect, len(others)))
 

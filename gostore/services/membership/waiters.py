@@ -19,7 +19,10 @@ class Waiters:
     async def wait(
         self, current: Callable[[], View], predicate: Callable[[View], bool], timeout_s: float | None
     ) -> View:
-        """Return the first view, starting with ``current()``, that satisfies ``predicate``. Raises :class:`Timeout`."""
+        """Return the first membership view, starting with ``current()``, that satisfies ``predicate``.
+
+        Raises :class:`Timeout`.
+        """
         if predicate(current()):
             return current()
         future: asyncio.Future[View] = asyncio.get_running_loop().create_future()
@@ -39,13 +42,13 @@ class Waiters:
             self._waiting.pop(future, None)
 
     def tell(self, view: View) -> None:
-        """Resume the waiters whose predicate holds for this new view."""
+        """Resume the waiters whose predicate holds for this new membership view."""
         for future, predicate in tuple(self._waiting.items()):
             if not future.done() and predicate(view):
                 future.set_result(view)
 
     def stop(self, error: GoStoreError) -> None:
-        """Fail all waiters with ``error``."""
+        """Fail all coroutines that wait for a membership view with ``error``."""
         for future in tuple(self._waiting):
             if not future.done():
                 future.set_exception(error)

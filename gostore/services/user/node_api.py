@@ -33,7 +33,9 @@ class Membership(Protocol):
 
 
 class NodeLoopRunner:
-    """Runs the coroutines of ``db`` and ``fs`` handles on the node's own event loop, and rejects blocking calls."""
+    """Runs the coroutines of a user-defined service's database and file system clients on the node's own event loop,
+    and rejects blocking calls.
+    """
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         return await coroutine
@@ -60,7 +62,7 @@ class InNodeConnection(Connection):
 class ServiceNode:
     """The ``node`` object passed to a user-defined service: its access to the cluster and to local storage.
 
-    ``db`` and ``fs`` are the same kinds of handles that notebooks use.
+    ``db`` and ``fs`` are clients of the database and the file system, with the same API as in a notebook.
     """
 
     def __init__(self, env: Env, connection: InNodeConnection, membership: Membership, service: str) -> None:

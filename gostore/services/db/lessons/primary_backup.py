@@ -4,9 +4,9 @@ Writes work as in :mod:`gostore.services.db.raft`. The leader of the shard's gro
 *primary*, sends them to the backups, and a majority must have them on disk. A deposed primary therefore cannot commit
 writes.
 
-The lesson is about reads. The primary answers them from its own state, as in Alsberg and Day, "A Principle for
-Resilient Sharing of Distributed Resources" (ICSE 1976). This needs no message, but is not linearizable: a partitioned
-primary that does not yet know that it was replaced returns values that have been overwritten.
+The policy differs from ``raft`` in its reads. The primary answers them from its own state, as in Alsberg and Day, "A
+Principle for Resilient Sharing of Distributed Resources" (ICSE 1976). This needs no message, but is not linearizable: a
+partitioned primary that does not yet know that it was replaced returns values that have been overwritten.
 """
 
 from __future__ import annotations

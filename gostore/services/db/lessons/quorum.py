@@ -105,7 +105,10 @@ def tag_timestamp(stamp: int, name: str) -> int:
 
 @dataclass(slots=True)
 class _Checkpoint:
-    """A snapshot of the state after the first ``entries`` log entries. ``index`` is that of the last of them."""
+    """A snapshot of a shard replica's state after the first ``entries`` log entries.
+
+    ``index`` is that of the last of them.
+    """
 
     entries: int
     index: int
@@ -203,7 +206,9 @@ class Quorum:
         return [name for name in self._others if name in online]
 
     def _check(self, needed: int, what: str) -> None:
-        """Raise ``NotOwner`` or ``Unavailable`` unless this replica can serve a request with a quorum of ``needed``."""
+        """Raise ``NotOwner`` or ``Unavailable`` unless this replica can serve a request that needs a quorum of
+        ``needed`` replicas.
+        """
         shard, name = self._group.shard, self._group.name
         if name not in self._owners:
             owner = self._owners[0] if self._owners else None
@@ -321,7 +326,7 @@ class Quorum:
     # Messages between replicas
 
     async def _send(self, entries: list[TimestampedEntry], name: str) -> Vector:
-        """Send entries to a replica, and return its version vector after it has synced them.
+        """Send log entries to a replica, and return its version vector after it has synced them.
 
         The replica ignores entries whose predecessors it lacks.
         """
@@ -331,7 +336,7 @@ class Quorum:
         return vector
 
     async def _give(self, name: str, theirs: Vector) -> Vector:
-        """Send a replica the entries that its version vector ``theirs`` lacks, and return its new vector."""
+        """Send a replica the log entries that its version vector ``theirs`` lacks, and return its new vector."""
         while entries := self._log.lacking(theirs):
             before, theirs = theirs, await self._send(entries, name)
             if theirs == before:
@@ -339,7 +344,7 @@ class Quorum:
         return theirs
 
     async def _pull(self, name: str, kind: str) -> Vector:
-        """Fetch the entries that this replica lacks from another one, and return that replica's version vector.
+        """Fetch the log entries that this replica lacks from another one, and return that replica's version vector.
 
         ``kind`` is "pull", or "read" if the other replica may answer only while it serves requests.
         """
@@ -352,7 +357,7 @@ class Quorum:
                 return vector
 
     async def _exchange(self, name: str) -> bool:
-        """Exchange entries with a replica until both have the same ones on disk, and return whether this succeeded."""
+        """Exchange log entries with a replica until both have the same ones on disk. Return whether this succeeded."""
         try:
             theirs = await self._pull(name, "pull")
             await self._group.wal.sync()
@@ -381,10 +386,10 @@ class Quorum:
     # The log and the state
 
     def _take(self, entries: Iterable[TimestampedEntry], *, quiet: bool = True) -> None:
-        """Log and apply the new ones among ``entries``. They are durable after the next ``wal.sync()``.
+        """Log and apply those of the log ``entries`` that this replica lacks.
 
-        ``quiet`` means that another node serves these commands, so this one applies them as a backup. Raises the errors
-        of the write-ahead log.
+        They are durable after the next ``wal.sync()``. ``quiet`` means that another node serves these commands, so this
+        one applies them as a backup. Raises the errors of the write-ahead log.
         """
         wal, first = self._group.wal, None
         try:
@@ -424,7 +429,7 @@ class Quorum:
             self._quiet = False
 
     def _roll_back(self, position: int) -> None:
-        """Restore the latest checkpoint before the entry at this log position."""
+        """Restore the shard's state from the latest checkpoint before the entry at this log position."""
         self._late += 1
         self._checkpoints = [checkpoint for checkpoint in self._checkpoints if checkpoint.entries <= position]
         start = self._checkpoints[-1] if self._checkpoints else _Checkpoint(0, 0, [])
@@ -450,7 +455,7 @@ class Quorum:
                 await self._pause()
 
     async def _pause(self) -> None:
-        """Wait for a random anti-entropy interval, or until there is a new view."""
+        """Wait for a random anti-entropy interval, or until there is a new membership view."""
         try:
             async with asyncio.timeout(self._group.env.rng.uniform(*ANTI_ENTROPY_S)):
                 await self._look.wait()
@@ -463,7 +468,7 @@ class Quorum:
         return all(await gather_tasks(self._group.env, f"db-exchange-{self._group.shard}", exchanges))
 
     async def _catch_up(self) -> bool:
-        """Exchange entries with all other online replicas, and return whether this one can now serve requests."""
+        """Exchange log entries with all other online replicas, and return whether this one can now serve requests."""
         owners, self._obstacle = self._owners, "the other replicas are being asked"
         if not await self._exchange_all(self._online) or self._owners != owners:
             return False
@@ -483,7 +488,10 @@ class Quorum:
             self._look.set()
 
     async def _leave(self) -> bool:
-        """Send all entries to the shard's current owners, then delete the local copy. Return whether this succeeded."""
+        """Send all log entries to the shard's current owners, then delete the local copy.
+
+        Return whether this succeeded.
+        """
         held, owners, online = self._log.vector, self._owners, self._online
         if not online or not await self._exchange_all(online):
             return False

@@ -37,7 +37,10 @@ class TimestampedEntry(NamedTuple):
 
 
 class TimestampedLog:
-    """A log whose ``entries`` are sorted by timestamp. Its version ``vector`` counts the entries per origin."""
+    """A log whose ``entries`` are sorted by timestamp.
+
+    Its version ``vector`` counts the entries per origin (the node incarnation that created them).
+    """
 
     def __init__(self) -> None:
         self.entries: list[TimestampedEntry] = []
@@ -52,7 +55,9 @@ class TimestampedLog:
         return len(self._by_origin.get(origin, ()))
 
     def is_next(self, entry: TimestampedEntry) -> bool:
-        """Return whether the entry can be added: it is the next one from its origin."""
+        """Return whether the entry can be added: it is the next one in sequence from its origin (the node incarnation
+        that created it).
+        """
         return entry.number == self.count(entry.origin) + 1
 
     def add(self, entry: TimestampedEntry) -> int:
@@ -69,7 +74,10 @@ class TimestampedLog:
         return all(self.count(origin) >= number for origin, number in vector.items())
 
     def lacking(self, vector: Vector) -> list[TimestampedEntry]:
-        """Return one message's worth of the entries that a replica with this vector lacks, in order per origin."""
+        """Return one message's worth of the log entries that a replica with this version vector lacks.
+
+        The entries of each origin (the node incarnation that created them) are in order.
+        """
         batch: list[TimestampedEntry] = []
         size = 0
         for origin, entries in self._by_origin.items():
@@ -82,7 +90,7 @@ class TimestampedLog:
 
 
 def to_wire(entries: Iterable[TimestampedEntry]) -> tuple[list[list[Any]], bytes]:
-    """Serialize entries as a list of headers (stamp, origin, number, size) and their concatenated payloads."""
+    """Serialize log entries as a list of (timestamp, creator, sequence number, size) and their joined payloads."""
     heads, payloads = [], []
     for entry in entries:
         heads.append([entry.stamp, entry.origin, entry.number, len(entry.payload)])

@@ -71,17 +71,21 @@ def checked_key(key: Any) -> str:
 
 
 class LocalChunks:
-    """Manages the chunks stored on this node, and rejects removals that race with a put, a pin or a copy.
+    """Manages the chunks stored on this node, and rejects removals that race with a put, a copy, or a pin (another
+    node's notice that it relies on the chunk).
 
     Other components set three callbacks. ``on_stored`` receives the key of each new chunk, and whether its sender has a
-    different view (:mod:`gostore.services.fs.maintenance.repair`). ``on_corrupt`` receives the key of a corrupt chunk
-    (:mod:`gostore.services.fs.maintenance.corruption_repair`). ``on_loose`` requests a garbage collection
+    different membership view (:mod:`gostore.services.fs.maintenance.repair`). ``on_corrupt`` receives the key of a
+    corrupt chunk (:mod:`gostore.services.fs.maintenance.corruption_repair`). ``on_loose`` requests a garbage collection
     (:mod:`gostore.services.fs.maintenance.gc`). It is called when a chunk that was to be removed during its put has
     been stored, and when a chunk arrives from a node that collections do not query.
     """
 
     def __init__(self, env: Env, blobs: Blobs, epoch: Callable[[], int]) -> None:
-        """Wrap the blob store ``blobs``. The function ``epoch`` returns the epoch of this node's current view."""
+        """Wrap the blob store ``blobs``.
+
+        The function ``epoch`` returns the epoch of this node's current membership view.
+        """
         self._env = env
         self._blobs = blobs
         self._epoch = epoch
@@ -107,12 +111,12 @@ class LocalChunks:
         return self._counter
 
     def heard(self, epoch: int) -> None:
-        """Record that this node has served a request from a node whose view has the epoch ``epoch``."""
+        """Record that this node has served a request from a node whose membership view has the epoch ``epoch``."""
         self._heard = max(self._heard, epoch)
 
     @property
     def behind(self) -> bool:
-        """Whether this node has served a request from a node with a newer view than its own."""
+        """Whether this node has served a request from a node with a newer membership view than its own."""
         return self._heard > self._epoch()
 
     def _touch(self, key: str) -> None:
@@ -133,7 +137,11 @@ class LocalChunks:
 
     @contextmanager
     def lent(self, key: str) -> Iterator[None]:
-        """Protect a chunk from removal while it is copied to another node, and pin it when the context exits."""
+        """Protect a chunk from removal while it is copied to another node, and stamp it as in use when the context
+        exits.
+
+        Removals that began their checks before that stamp spare the chunk.
+        """
         try:
             with _counted(self._lent, key):
                 yield
@@ -164,8 +172,8 @@ class LocalChunks:
     async def put(self, key: str, data: bytes, epoch: int | None = None) -> bool:
         """Store a chunk durably, replacing a corrupt copy. Return False if it was already here.
 
-        ``epoch`` is the epoch of the sender's view. Raises ``Corrupt`` if ``key`` does not match ``data``, and
-        ``Unavailable`` if the disk is full or fails.
+        ``epoch`` is the epoch of the sender's membership view. Raises ``Corrupt`` if ``key`` does not match ``data``,
+        and ``Unavailable`` if the disk is full or fails.
         """
         epoch = self._epoch() if epoch is None else epoch
         try:
@@ -256,8 +264,9 @@ def _counted(counts: dict[str, int], key: str) -> Iterator[None]:
 class CollectionMark(NamedTuple):
     """A marker of one node's chunk state, taken when a garbage collection starts and checked by its sweep.
 
-    ``epoch`` and ``digest`` identify the node's view. ``number`` is its touch counter (see :meth:`LocalChunks.mark`).
-    ``moved`` counts the copies that the node has removed since it started because their owners have them.
+    ``epoch`` and ``digest`` identify the node's membership view. ``number`` is the counter with which it stamps chunks
+    that are stored or in use (see :meth:`LocalChunks.mark`). ``moved`` counts the copies that the node has removed
+    since it started because their owners have them.
     """
 
     epoch: int
@@ -273,10 +282,11 @@ class CollectionMark(NamedTuple):
 
 @service("chunks")
 class ChunkService:
-    """The ``chunks`` RPC service, through which other nodes store, read, pin and remove this node's chunks.
+    """The ``chunks`` RPC service, through which other nodes store, read, pin (protect from removal) and remove this
+    node's file chunks.
 
     It is separate from ``fs`` and calls no other node, so it can always reply, however many ``fs`` requests are waiting
-    for chunks. ``intent_known`` reports whether this node still works on an intent
+    for chunks. ``intent_known`` reports whether this node still works on an unfinished write
     (:mod:`gostore.services.fs.content.intents`). ``consider`` makes repair examine a chunk's copies. For ``lost``, see
     :meth:`gostore.services.fs.maintenance.corruption_repair.Healer.known`.
     """
@@ -365,7 +375,8 @@ class ChunkService:
     async def pin(self, call: Call, keys: list[str]) -> list[Any]:
         """Stamp the chunks held here as in use, so that removals that began their checks earlier spare them.
 
-        Returns ``[epoch, digest, [held, ...]]``: the version of this node's view, and whether each chunk is held.
+        Returns ``[epoch, digest, [held, ...]]``: the version of this node's membership view, and whether each chunk is
+        held.
         """
         self._holder.heard(call.epoch)
         held = [self._holder.pin(key) for key in _bounded(keys)]
@@ -392,8 +403,9 @@ class ChunkService:
 
     @remote
     async def mark(self, call: Call) -> list[int]:
-        """Return this node's current :class:`CollectionMark`, which a garbage collection later passes to
-        :meth:`sweep`.
+        """Return this node's current :class:`CollectionMark`, a marker of its chunk state.
+
+        A garbage collection later passes it to :meth:`sweep`, which spares the chunks stored or used since then.
         """
         return [*CollectionMark(*self._cls.view.version, self._incarnation, self._holder.mark(), self._holder.moved)]
 
@@ -402,8 +414,8 @@ class ChunkService:
         """Remove the chunks ``keys``, which a garbage collection found to be unreferenced.
 
         The other arguments come from this node's reply to :meth:`mark` at the start of the collection. Chunks stored or
-        pinned since then are kept. Returns ``[chunks removed, bytes removed]``. Raises ``Fenced`` if the mark belongs
-        to another incarnation or view.
+        pinned since then are kept. Returns ``[chunks removed, bytes removed]``. Raises ``Fenced`` if that reply belongs
+        to another incarnation or membership view.
         """
         if incarnation != self._incarnation or (epoch, digest) != self._cls.view.version:
             raise Fenced(
@@ -429,7 +441,7 @@ class ChunkService:
 
     @remote
     async def spread(self, call: Call, keys: list[str]) -> None:
-        """Schedule repair of these chunks, which this node holds but some of their owners lack."""
+        """Schedule re-replication of these chunks, which this node holds but some of their owners lack."""
         for key in _bounded(keys):
             self._consider(key)
 

@@ -1,4 +1,5 @@
-"""Write intents: db records that protect a writer's chunks from garbage collection until its header is committed.
+"""Write intents: db records that protect a writer's chunks from garbage collection until the file's metadata (its
+header) is committed.
 
 An intent consists of one or more objects in the container ``fs.intents``. Their keys, ``"<directory id>/<id>"``, put
 them in the same shard as the future header (or in the root's shard if the directory is missing). The intent lists the
@@ -42,7 +43,10 @@ log; a lower value adds more objects to the header's transaction.
 
 @dataclass(slots=True, eq=False)
 class _Part:
-    """One db object of an intent. ``version`` is its version in db, or 0 before its first commit."""
+    """One db object of an intent, the record that protects an unfinished write's chunks from garbage collection.
+
+    ``version`` is its version in db, or 0 before its first commit.
+    """
 
     key: str
     version: int = 0
@@ -51,9 +55,9 @@ class _Part:
 
 @dataclass(slots=True, eq=False)
 class Intent:
-    """The intent of one write in flight, which protects the write's chunks from garbage collection.
+    """The database record (*intent*) of one write in flight, which protects the write's chunks from garbage collection.
 
-    It has one db object per :data:`PART_CHUNKS_MAX` chunks. ``doubtful`` is set once a commit has tried to consume it,
+    It has one db object per :data:`PART_CHUNKS_MAX` chunks. ``doubtful`` is set once a commit has tried to delete it,
     so a retry must first check that it still exists.
     """
 
@@ -128,7 +132,7 @@ class Intents:
 
     async def consume(self, intent: Intent) -> tuple[list[Read], list[Write]]:
         """Return the reads and writes that delete a write's intent (the db record that protects its chunks) in the
-        transaction that commits the file's header.
+        transaction that commits the file's metadata (:class:`Header`).
 
         Raises ``Unavailable`` if the intent is found to have been aborted.
         """
@@ -147,7 +151,8 @@ class Intents:
         self._close(intent)
 
     async def give_up(self, intent: Intent) -> None:
-        """Abort the intent of a failed write, so that its chunks can be collected.
+        """Delete a failed write's intent (the db record that protects its chunks), so that they can be
+        garbage-collected.
 
         If the deletion in db fails, a later garbage collection deletes the intent.
         """

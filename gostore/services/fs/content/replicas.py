@@ -71,8 +71,9 @@ class Replicas:
     async def store(self, pieces: Sequence[tuple[Chunk, bytes]], *, wanted: Callable[[], bool] = lambda: True) -> None:
         """Store each chunk durably on a majority of its owners. Repair later creates the remaining copies.
 
-        An intent or a header must already reference the chunks. ``wanted`` is called before each retry, and aborts the
-        write by returning False. Raises ``Unavailable`` (definite).
+        A file's metadata or an intent (the db record of an unfinished write) must already reference the chunks.
+        ``wanted`` is called before each retry, and aborts the write by returning False. Raises ``Unavailable``
+        (definite).
         """
         refusals: dict[str, GoStoreError] = {}
         for attempt in range(STORE_ATTEMPTS_MAX):
@@ -123,7 +124,9 @@ class Replicas:
             self._spread_later(lacking)
 
     async def _pin_on(self, node: str, keys: Sequence[str]) -> list[str]:
-        """Pin chunks on ``node``, and return the keys of those that it holds (none if it does not reply)."""
+        """Protect chunks on ``node`` from concurrent removal, and return the keys of those that it holds (none if it
+        does not reply).
+        """
         if node == self._peers.name:
             return [key for key in keys if self._holder.pin(key)]
         try:
@@ -136,7 +139,8 @@ class Replicas:
     async def _store_round(
         self, pieces: Sequence[tuple[Chunk, bytes]], refusals: dict[str, GoStoreError]
     ) -> list[tuple[Chunk, bytes]]:
-        """Send the chunks to their owners in the current view, and return those that did not reach a majority.
+        """Send the chunks to their owners in the current membership view, and return those that did not reach a
+        majority.
 
         ``refusals`` is updated with the latest error from each node.
         """
@@ -188,7 +192,7 @@ class Replicas:
             self._env.tasks.start(self._spread(keys, names), name="spread chunks")
 
     async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
-        """Retry :meth:`spread_now` with backoff until a holder replies or the view changes."""
+        """Ask a holder to re-replicate these chunks, with backoff until one replies or the membership view changes."""
         version, pause_s = self._cls.view.version, SPREAD_PAUSE_S[0]
         while not await self.spread_now(keys, names) and self._cls.view.version == version:
             await asyncio.sleep(pause_s)
@@ -283,7 +287,10 @@ class Replicas:
 
     @contextmanager
     def _abandoning(self) -> Iterator[None]:
-        """Call ``on_abandoned`` if the put in this context ends with an unknown outcome (see :meth:`put_on`)."""
+        """Report through the callback ``on_abandoned`` if a chunk's transfer in this context has an unknown outcome.
+
+        The chunk may still arrive, so another garbage collection must follow (see :meth:`put_on`).
+        """
         try:
             yield
         except BaseException as error:  # including cancellation
@@ -402,9 +409,10 @@ class Replicas:
         silent: list[str],
         damaged: list[str],
     ) -> bytes | None:
-        """Fetch a chunk range from one node. On failure, return None and update ``silent`` or ``damaged``.
+        """Fetch a chunk range from one node.
 
-        A whole chunk is verified here; a partial range is verified only by its holder.
+        On failure, return None and record the node as ``silent`` (no reply) or ``damaged`` (corrupt copy). A whole
+        chunk is verified here; a partial range is verified only by its holder.
         """
         try:
             reply = await self._peers.call(name, "chunks", "get", key, offset, size, timeout_s=FETCH_TIMEOUT_S)

@@ -48,14 +48,17 @@ class TransferBudget:
         return self._places - self._free
 
     def try_take(self) -> bool:
-        """Take a slot without waiting. Return False if none is free or another transfer is already waiting."""
+        """Take a slot (memory for one chunk) of the transfer budget without waiting.
+
+        Return False if none is free or another transfer is already waiting.
+        """
         if self._waiting or not self._free:
             return False
         self._free -= 1
         return True
 
     async def take(self) -> None:
-        """Take a slot, waiting in FIFO order if none is free."""
+        """Take a slot (memory for one chunk) of the transfer budget, waiting in FIFO order if none is free."""
         if self.try_take():
             return
         loop = asyncio.get_running_loop()
@@ -78,7 +81,10 @@ class TransferBudget:
             raise
 
     def give(self, places: int = 1) -> None:
-        """Release ``places`` slots and wake waiting transfers. Extra slots added during a stall are retired."""
+        """Release ``places`` slots (memory for one chunk each) of the transfer budget, and wake waiting transfers.
+
+        Extra slots that were added because of stalled clients are retired.
+        """
         if not places:
             return  # no slot was released, so no waiter can continue
         self._free += places

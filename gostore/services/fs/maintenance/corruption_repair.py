@@ -54,7 +54,8 @@ class Healer:
         return sorted(key for key, lost in self._damaged.items() if lost and self._holder.has(key))
 
     async def known(self, every: bool) -> list[str]:
-        """Return :meth:`lost` after waiting up to ``KNOWN_S`` seconds for the repair attempts in progress.
+        """Return the keys of the chunks without any intact copy (:meth:`lost`), after waiting up to ``KNOWN_S`` seconds
+        for the repair attempts in progress.
 
         With ``every``, also return corrupt copies that may still be repaired, for example when a member returns.
         """

@@ -4,10 +4,10 @@ Why mark and sweep
 ------------------
 
 Files with the same content share chunks, so deleting a file does not show whether its chunks can be removed. A reverse
-index from chunks to files in db would show it. But that index would change with every header, in as many shards as the
-file has chunks, and would need repair whenever it contradicted the headers. Instead, a collection reads the headers
-themselves. One scan covers all deletions on all nodes since the previous one. It reads one page from db per few hundred
-files, and runs in the background for a limited fraction of the time.
+index from chunks to files in db would show it. But that index would change with every header (a file's metadata), in as
+many shards as the file has chunks, and would need repair whenever it contradicted the headers. Instead, a collection
+reads the headers themselves. One scan covers all deletions on all nodes since the previous one. It reads one page from
+db per few hundred files, and runs in the background for a limited fraction of the time.
 
 Why it is safe
 --------------
@@ -118,7 +118,8 @@ class WorkTimer:
 
     @contextlib.contextmanager
     def question(self) -> Iterator[None]:
-        """Time one request and add its duration, capped at ``QUESTION_WORK_S_MAX``, to ``seconds``.
+        """Time one request of a garbage collection and add its duration, capped at ``QUESTION_WORK_S_MAX``, to
+        ``seconds``.
 
         A failed request counts too, because the node may have done the work anyway.
         """
@@ -132,10 +133,11 @@ class WorkTimer:
 
 @dataclass(slots=True)
 class CollectionResult:
-    """The result of one garbage collection: the ``chunks``, ``bytes`` and ``intents`` that it removed.
+    """The result of one garbage collection: the ``chunks``, ``bytes`` and ``intents`` (records of unfinished writes)
+    that it removed.
 
-    ``kept`` counts unreferenced chunks that were touched during the collection, and chunks that moved. ``unreached``
-    lists the nodes that did not take part. ``work`` is the time that db and the nodes spent on it.
+    ``kept`` counts unreferenced chunks that were stored or used during the collection, and chunks that moved to other
+    nodes. ``unreached`` lists the nodes that did not take part. ``work`` is the time that db and the nodes spent on it.
     """
 
     chunks: int = 0
@@ -257,7 +259,10 @@ class Collector:
     async def _ask_all(
         self, nodes: Sequence[str], ask: Callable[[str, WorkTimer], Awaitable[T]], done: CollectionResult
     ) -> dict[str, T]:
-        """Query the nodes concurrently and return their replies by node. Add failed nodes to ``done.unreached``."""
+        """Query the nodes concurrently and return their replies by node.
+
+        Add failed nodes to the garbage collection's result ``done.unreached``.
+        """
         longest_s = 0.0  # the nodes work concurrently, so only the slowest counts
 
         async def one(node: str) -> T | None:
@@ -314,7 +319,8 @@ class Collector:
         return [entry async for entry in self.scan(INTENTS, work)]
 
     async def _referenced(self, intents: Sequence[Entry], work: WorkTimer) -> frozenset[str]:
-        """Return the keys of all chunks that any file header or these intents (records of unfinished writes) reference.
+        """Return the keys of all chunks that any file's metadata (header) or these intents (records of unfinished
+        writes) reference.
 
         For safety, the intents must have been read before this scans the headers (see the module docstring).
         """
@@ -403,7 +409,9 @@ class Collector:
         return answer
 
     async def scan(self, container: str, work: WorkTimer) -> AsyncIterator[Entry]:
-        """Yield all entries of a db container, reading them page by page and adding the time to ``work``."""
+        """Yield all entries of a db container (key-value collection) page by page, adding the time taken to the timer
+        ``work``.
+        """
         start: str | None = ""
         limit = SCAN_PAGE
         while start is not None:
@@ -430,7 +438,7 @@ class Collector:
         - ``lost``: chunks of files that no online node holds;
         - ``under_replicated``: chunks that an owner lacks;
         - ``orphans``: stored chunks that nothing references;
-        - ``dangling``: entries without their directory, and directories without a link;
+        - ``dangling``: entries without their directory, and directories without an entry in their parent;
         - ``corrupt``: entries that cannot be parsed;
         - ``unreached``: nodes that did not reply.
         """
@@ -476,7 +484,9 @@ def _pause_s(attempt: int) -> float:
 
 
 class EntryCounter:
-    """Counts files, directories and chunks during a scan of the ``fs`` container, and detects dangling entries."""
+    """Counts files, directories and chunks during a scan of the file system's metadata, and detects entries without a
+    parent directory and directories that no entry links to.
+    """
 
     def __init__(self) -> None:
         self.chunks: dict[str, int] = {}
@@ -523,7 +533,8 @@ class EntryCounter:
 def _entry_chunks(entry: Entry) -> tuple[Chunk, ...]:
     """Return the chunks that a directory entry references.
 
-    Raises ``Corrupt`` for an unreadable header, because a collection must not continue without knowing all references.
+    Raises ``Corrupt`` for unreadable metadata, because a garbage collection must not continue without knowing all
+    references.
     """
     if entry.key.endswith("/"):
         return ()

@@ -1,7 +1,7 @@
 """Find the paths of lost files: those that need a chunk of which no member has an intact copy.
 
 Nodes track only lost chunks (:mod:`gostore.services.fs.maintenance.corruption_repair`). Mapping them to files requires
-reading all headers, so this is done only on an operator's request, and only if a node reports a loss.
+reading the metadata of all files, so this is done only on an operator's request, and only if a node reports a loss.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class LostFile(NamedTuple):
 
 
 def describe_loss(nodes: Sequence[str]) -> str:
-    """Return the reason for a loss, such as ``is damaged on n1, n2 and n3``.
+    """Return the reason why a file's chunk is lost, such as ``is damaged on n1, n2 and n3``.
 
     ``nodes`` lists the nodes with a corrupt copy. If it is empty, no node has a copy at all.
     """
@@ -55,7 +55,7 @@ def damaged_file_error(path: str, error: Corrupt) -> Corrupt:
 async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequence[str]]) -> list[LostFile]:
     """Return the file versions that need lost chunks, sorted by path.
 
-    ``entries`` yields all headers. ``chunks`` maps each lost chunk to the nodes that have a corrupt copy.
+    ``entries`` yields the metadata of all files. ``chunks`` maps each lost chunk to the nodes that have a corrupt copy.
     """
     parents: dict[str, tuple[str, str]] = {}
     affected: list[tuple[str, str, int, tuple[str, ...]]] = []

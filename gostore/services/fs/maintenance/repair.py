@@ -3,8 +3,8 @@
 Theory of operation
 -------------------
 
-Each node repairs only the chunks that it holds. On a new view, all its chunks become *pending*, and it makes passes
-over them until none is pending:
+Each node repairs only the chunks that it holds. On a new membership view, all its chunks become *pending*, and it makes
+passes over them until none is pending:
 
 * The node *pins* the pending chunks at their owners, in batches. Each owner reports which chunks it holds and protects
   them from removal (:mod:`gostore.services.fs.content.chunks`).
@@ -71,9 +71,9 @@ COPY_TIMEOUT_S: Final = 10.0
 class RepairStatus:
     """The progress of chunk repair on one node.
 
-    ``idle`` means that all work for the current view is done. ``pending`` counts chunks that may have too few or too
-    many copies. ``missing`` counts the copies that this node still has to make, and ``copied`` those that it has made
-    since the last view change.
+    ``idle`` means that all work for the current membership view is done. ``pending`` counts chunks that may have too
+    few or too many copies. ``missing`` counts the copies that this node still has to make, and ``copied`` those that it
+    has made since the last view change.
     """
 
     idle: bool
@@ -84,7 +84,7 @@ class RepairStatus:
 
 @dataclass(slots=True)
 class _Copies:
-    """The state of one chunk's copies in a repair pass: its owners that are ``holding`` it, ``lacking`` it or
+    """The state of one chunk's copies in a re-replication pass: its owners that are ``holding`` it, ``lacking`` it or
     ``silent``.
 
     ``silent`` owners did not reply.
@@ -146,7 +146,7 @@ class Repair:
         return RepairStatus(not busy and not pending, pending, self._missing, self._copied)
 
     def view_changed(self) -> None:
-        """Schedule a check of all chunks held here, because a new view may have changed their owners."""
+        """Schedule a check of all chunks held here, because a new membership view may have changed their owners."""
         self._healer.view_changed()
         self._wake.set()
 
@@ -156,7 +156,9 @@ class Repair:
         self._wake.set()
 
     def _stored(self, key: str, outdated: bool) -> None:
-        """Handle a newly stored chunk: schedule a check if its sender had another view or this node is no owner."""
+        """Handle a newly stored chunk: schedule a check of its replicas if its sender had another membership view or
+        this node does not own it.
+        """
         self._healer.stored(key)
         try:
             mine = self._peers.name in owners_of(self._cls.view, key)
@@ -168,7 +170,7 @@ class Repair:
     # --- copies
 
     async def run(self) -> None:
-        """Run repair passes whenever chunks become pending, until cancelled."""
+        """Run re-replication passes whenever chunks may have too few or too many copies, until cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -179,7 +181,7 @@ class Repair:
                 self._busy = False
 
     async def _settle(self) -> None:
-        """Run repair passes, with backoff, until no chunk is pending."""
+        """Run re-replication passes, with backoff, until no local chunk still needs its copies checked."""
         number, fruitless_passes, started_version = 0, 0, (-1, 0)
         while True:
             self._wake.clear()
@@ -212,7 +214,9 @@ class Repair:
             )
 
     async def _pass(self, view: View, number: int) -> None:
-        """Check all pending chunks once, make missing copies and remove surplus ones."""
+        """Check once each local chunk that may have too few or too many copies, make missing copies and remove surplus
+        ones.
+        """
         mark = self._holder.mark()
         keys = list(self._pending)
         jobs: list[tuple[str, str]] = []
@@ -237,7 +241,7 @@ class Repair:
             await self._remove_all(view, surplus, mark)
 
     async def _remove_all(self, view: View, surplus: Sequence[str], mark: int) -> None:
-        """Remove surplus local copies after verifying that the copies at all owners are intact."""
+        """Remove surplus local copies of chunks after verifying that the copies at all owners are intact."""
         for batch in self._by_size(surplus):
             intact = await self._intact_at_owners(view, batch)
             for key in batch:
@@ -284,13 +288,16 @@ class Repair:
         return False
 
     def _patience(self, copies: _Copies) -> int:
-        """Return the number of the first pass in which this node may copy the chunk: 0 if it is the first holder."""
+        """Return the number of the first re-replication pass in which this node may copy the chunk to an owner.
+
+        It is 0 for the first holder. Later holders wait longer, so that they copy only if the earlier ones have failed.
+        """
         name = self._peers.name
         rank = copies.holding.index(name) if name in copies.holding else len(copies.holding)
         return rank * PATIENCE_PASSES
 
     async def _look(self, view: View, keys: Sequence[str]) -> dict[str, _Copies]:
-        """Pin the chunks at their owners, and return for each chunk which owners hold it."""
+        """Protect the chunks from concurrent removal at their owners, and return which owners hold each chunk."""
         by_key: dict[str, _Copies] = {}
         keys_by_owner: dict[str, list[str]] = {}
         for key in keys:
@@ -335,7 +342,10 @@ class Repair:
         )
 
     async def _copy(self, view: View, key: str, owner: str, refused: dict[str, None]) -> None:
-        """Copy a chunk to an owner, unless that owner is in ``refused``. The next pass retries a failed copy."""
+        """Copy a chunk to an owner, unless it is among those that already ``refused`` a copy.
+
+        The next re-replication pass retries a failed copy.
+        """
         if self._cls.view.version != view.version or owner in refused:
             return
         try:

@@ -1,4 +1,5 @@
-"""Path resolution: translates a path to a directory ID, with a cache of directory links.
+"""Path resolution: translates a path to a directory ID, with a cache of directory links (the entries that map a name to
+a subdirectory's ID).
 
 Two facts make it safe to use a cached link. First, IDs are never reused and everything that exists is reachable
 (:mod:`gostore.services.fs.namespace.tree`), so a removed directory has neither its own object nor any entries. Second,
@@ -40,7 +41,7 @@ MADE_TOGETHER: Final = 128
 class _MissingDirectory(NotFound):
     """Raised during path resolution if the directory ``names[:depth + 1]`` is missing from its parent ``parent_id``.
 
-    ``moves`` is the version of the rename counter at the time of the lookup.
+    ``moves`` is the version of the counter of directory renames at the time of the lookup.
     """
 
     def __init__(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> None:
@@ -81,12 +82,16 @@ class PathResolver:
         self._own: OrderedDict[str, int] = OrderedDict()
 
     async def ready(self) -> None:
-        """Read the rename counter if this has not been done yet. Call this before anything is cached."""
+        """Read the counter of directory renames, which validates the path cache, unless it was read already.
+
+        Call this before anything is cached.
+        """
         if self._moves < 0:
             await self.learn_moves()
 
     async def at(self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]) -> T:
-        """Resolve the directory ``names``, call ``job`` with its ID, and return the job's result.
+        """Resolve the directory with the path components ``names``, call ``job`` with its ID, and return the job's
+        result.
 
         ``job`` must only read. Raises its errors, ``NotFound``, ``NotADirectory``, or ``Conflict`` if the caller must
         retry.
@@ -114,7 +119,8 @@ class PathResolver:
     async def at_or_making(
         self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]
     ) -> tuple[T | None, PendingDirectories | None]:
-        """Like :meth:`at`, but plan the creation of the directory and its parents if they are missing.
+        """Call ``job`` with a directory's ID like :meth:`at`, or plan the creation of the directory and its parents if
+        they are missing.
 
         Returns ``(result, None)`` if the directory exists, and otherwise ``(None, plan)``.
         """
@@ -130,7 +136,7 @@ class PathResolver:
             return None, await self._making(names, parent_id, depth, missing.moves)
 
     async def _making(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> PendingDirectories:
-        """Plan the creation of the nested directories from ``names[:depth + 1]`` down to ``names``.
+        """Plan the creation of the nested directories from ``names[:depth + 1]`` down to the full path ``names``.
 
         Raises ``Conflict`` if their parent has been removed.
         """
@@ -145,7 +151,9 @@ class PathResolver:
         return PendingDirectories(reads, tuple(writes), tuple(links), moves)
 
     def made(self, making: PendingDirectories) -> None:
-        """Cache the links of newly created directories, after the transaction for ``making`` has committed."""
+        """Cache the IDs of newly created directories, after the transaction that carries out the plan ``making`` has
+        committed.
+        """
         for link in making.links:
             self._remember(*link, making.moves)
 
@@ -169,7 +177,9 @@ class PathResolver:
             raise Conflict("a directory was renamed meanwhile")
 
     async def learn_moves(self) -> int:
-        """Read and return the current version of the rename counter, and clear the cache if it has advanced."""
+        """Read and return the current version of the counter of directory renames, and clear the path cache if it has
+        advanced.
+        """
         counter = await self._kv.get(INTENTS, MOVED)
         if counter.version > self._moves:
             self._links.clear()
@@ -204,8 +214,9 @@ class PathResolver:
     ) -> dict[tuple[str, ...], Header]:
         """Create the directories ``wanted`` and their missing parents in one transaction, without retrying.
 
-        Returns the header now at each path: a new directory, an existing one, or a file. A path is omitted if one of
-        its ancestors is a file, or if :data:`MADE_TOGETHER` directories were already created. Raises ``Conflict``.
+        Returns the metadata (:class:`Header`) now at each path: a new directory, an existing one, or a file. A path is
+        omitted if one of its ancestors is a file, or if :data:`MADE_TOGETHER` directories were already created. Raises
+        ``Conflict``.
         """
         moves = self._moves
         levels: dict[int, dict[tuple[str, ...], None]] = {}
@@ -252,7 +263,9 @@ class PathResolver:
     def new_directory(
         self, names: tuple[str, ...], parent_id: str, attributes: Attributes, writes: list[Write]
     ) -> Header:
-        """Append the writes that create a directory to ``writes``, and return the new directory's header."""
+        """Append the writes that create a directory to ``writes``, and return the new directory's metadata
+        (:class:`Header`).
+        """
         stamp = self._transactions.stamp()
         directory_id = self._transactions.logs.directory_id(names, self._transactions.new_id)
         header = Header(paths.join(names), stamp, directory_id=directory_id, attributes=attributes)
@@ -263,10 +276,10 @@ class PathResolver:
         return header
 
     async def own_version(self, directory_id: str, names: tuple[str, ...], *, trust: bool = True) -> int:
-        """Return the db version of a directory's own object, which proves that the directory exists.
+        """Return the db version of a directory's own object, the marker that proves that the directory exists.
 
         With ``trust``, a cached version is used, because a commit will validate it anyway. If the directory is gone,
-        this drops the cached links to it and raises ``Conflict``.
+        this drops it from the path cache and raises ``Conflict``.
         """
         known = self._own.get(directory_id) if trust else None
         if known is None:
@@ -289,12 +302,12 @@ class PathResolver:
             self._links.popitem(last=False)
 
     def removed(self, parent_id: str, name: str, directory_id: str) -> None:
-        """Drop a directory from the cache after it was removed from its parent."""
+        """Drop a directory from the path cache after it was removed from its parent."""
         self._links.pop((parent_id, name), None)
         self._own.pop(directory_id, None)
 
     def forget(self, names: Iterable[str]) -> None:
-        """Drop the cached links and versions of all directories along the path ``names``."""
+        """Drop the cached IDs and database versions of all directories along the path ``names``."""
         directory_id: str | None = ROOT_ID
         for name in names:
             if directory_id is None:

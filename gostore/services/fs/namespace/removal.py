@@ -58,7 +58,7 @@ class RemovalProgress:
 
 @dataclass(frozen=True, slots=True)
 class _Link:
-    """A directory to be removed: its parent and name, its ID, and the db version of the link to it."""
+    """A directory to be removed: its parent and name, its ID, and the db version of its entry in the parent."""
 
     parent_id: str
     name: str
@@ -92,7 +92,10 @@ async def remove(
     moves = 0
 
     async def attempt() -> _Link | None:
-        """Remove a file or empty directory. For a recursive removal, return the directory's link instead."""
+        """Remove a file or empty directory.
+
+        For a recursive removal, only look up the directory and return its ID and its place in its parent.
+        """
         nonlocal moves
         moves = tree.lookup.moves
         target = await tree.entry(names)
@@ -140,7 +143,10 @@ class _ScannedPage:
 
 @dataclass(slots=True)
 class _Batch:
-    """The reads and writes of one removal transaction. ``directories`` maps link keys to the removed directories."""
+    """The reads and writes of one removal transaction.
+
+    ``directories`` maps the db key of each removed directory's entry in its parent to that directory.
+    """
 
     reads: list[Read] = field(default_factory=list)
     writes: list[Write] = field(default_factory=list)
@@ -148,9 +154,10 @@ class _Batch:
     removed: RemovalProgress = field(default_factory=RemovalProgress)
 
     def add(self, seen: _ScannedPage) -> None:
-        """Add the files of a page to the batch, and the directory itself if the page is complete.
+        """Add the files in a page of directory entries to this removal transaction, and the directory itself if it has
+        no further page.
 
-        The page's subdirectories must already be in the batch.
+        The page's subdirectories must already be in the transaction.
         """
         for read, chunks in seen.files:
             self.reads.append(read)
@@ -164,7 +171,10 @@ class _Batch:
             self.removed.count(chunks=False)
 
     async def commit(self, tree: Tree, removed: RemovalProgress) -> None:
-        """Commit the batch and add its counts to ``removed``. Raises ``Conflict`` if it had no effect."""
+        """Commit this transaction of file and directory removals, and add its counts to ``removed``.
+
+        Raises ``Conflict`` if it had no effect.
+        """
         await tree.transactions.commit(self.reads, self.writes)
         for link in self.directories.values():
             tree.lookup.removed(link.parent_id, link.name, link.id)
@@ -179,8 +189,8 @@ def _has_chunks(header: Header) -> bool:
 async def _remove_tree(tree: Tree, top: _Link, moves: int, removed: RemovalProgress) -> None:
     """Remove the directory ``top`` recursively, stopping early if it is removed or moved concurrently.
 
-    ``moves`` is the version of the rename counter from before ``top`` was looked up. If it is stale, the first round
-    conflicts.
+    ``moves`` is the version of the counter of directory renames from before ``top`` was looked up. If it is stale, the
+    first round conflicts.
     """
     batch_size, conflicts = REMOVE_PAGE, 0
     while True:
@@ -208,7 +218,8 @@ class _Walk:
     """One depth-first pass that removes a directory tree in batched transactions.
 
     ``most`` is the target number of entries per transaction, which grows while there are no conflicts. ``moves`` is the
-    version of :data:`gostore.services.fs.namespace.lookup.MOVED` from before the tree was read.
+    version of the counter of directory renames (:data:`gostore.services.fs.namespace.lookup.MOVED`) from before the
+    tree was read.
     """
 
     tree: Tree
@@ -219,7 +230,10 @@ class _Walk:
     batch: _Batch = field(default_factory=_Batch)
 
     async def run(self) -> None:
-        """Traverse the tree and commit the removals. The stack holds at most one page per level."""
+        """Traverse the directory tree and commit the removals.
+
+        The stack holds at most one page of entries per level.
+        """
         stack: list[_Link | _ScannedPage] = [self.top]
         while stack:
             item = stack.pop()

@@ -72,13 +72,14 @@ class NamespaceShards:
     def deciding(self, client: str, folder: tuple[str, ...]) -> int:
         """Return the shard whose log coordinates and deduplicates a client's write in ``folder``.
 
-        This is the folder's home shard, unless the client ID names another in the form ``NAME@LOG``.
+        This is the shard to which the folder's path hashes, unless the client ID names another in the form
+        ``NAME@LOG``.
         """
         named = _NAMED.fullmatch(client)
         return int(named[1]) if named is not None and int(named[1]) < self._shards else self.home(folder)
 
     def key_in(self, log: int, name: str) -> str:
-        """Return a db key that ends in ``name`` and belongs to the shard ``log``."""
+        """Return a db key that ends in ``name`` and belongs to the shard numbered ``log``."""
         while log not in self._names:
             candidate = f"log-{self._tried}"
             self._names.setdefault(self.of(own_key(candidate)), candidate)

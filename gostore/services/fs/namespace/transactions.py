@@ -52,7 +52,7 @@ class ClientRequest:
 
     Every node commits its first attempt under the same request ID, its second attempt (after a conflict) under the next
     ID, and so on. db remembers the outcome of each ID, so a later node replays an earlier node's conflicts and then
-    finds its commit. All nodes use the same ``log``, whatever the path refers to by then
+    finds its commit. All nodes use the same shard, ``log``, whatever the path refers to by then
     (:mod:`gostore.services.fs.namespace.sharding`).
 
     - ``settled_below``: the client no longer awaits requests with smaller numbers, so db rejects their late attempts.
@@ -88,7 +88,8 @@ class ClientRequest:
 
     @property
     def better(self) -> int | None:
-        """The shard that the client should name in its next write to this directory, to avoid a cross-shard commit.
+        """The database shard that the client should name in its next write to this directory, to avoid a cross-shard
+        commit.
 
         None if the current choice is right, or if the client does not name shards.
         """
@@ -127,9 +128,9 @@ class Transactions:
     ) -> CommitResult:
         """Commit a transaction, retrying while its outcome is unknown. ``request`` identifies a client's write.
 
-        The request's log decides the outcome, because the shard of the first write coordinates a transaction and
-        remembers its result. Raises db's errors. If db never gives an outcome, this raises the first indefinite error,
-        because a definite failure of a retry says nothing about the earlier attempt.
+        The log of the request's shard decides the outcome, because the shard of the first write coordinates a
+        transaction and remembers its result. Raises db's errors. If db never gives an outcome, this raises the first
+        indefinite error, because a definite failure of a retry says nothing about the earlier attempt.
         """
         own = self._requests.new()
         request_id = own if request is None else request.next_id()
@@ -154,7 +155,8 @@ class Transactions:
                 self._requests.settle(own)
 
     def _begin_in(self, request: ClientRequest, writes: Sequence[Write]) -> list[Write]:
-        """Reorder ``writes`` so that the first is in the request's shard, which then coordinates the transaction.
+        """Reorder ``writes`` so that the first is in the shard that deduplicates the client's request, which then
+        coordinates the transaction.
 
         If no write is in that shard, a no-op write is prepended.
         """
@@ -267,7 +269,9 @@ class Transactions:
         await asyncio.sleep(self._env.rng.uniform(0, min(BACK_OFF_S * 2**number, BACK_OFF_S_MAX)))
 
     def new_id(self) -> str:
-        """Return a random 96-bit ID as hex digits, unique among the cluster's directories, writes and intents."""
+        """Return a random 96-bit ID as hex digits, unique among the cluster's directories, writes and records of
+        unfinished writes (intents).
+        """
         return f"{self._env.rng.getrandbits(96):024x}"
 
     def stamp(self) -> int:

@@ -92,8 +92,9 @@ class Listing:
 class EntryLookup:
     """The result of looking up the directory entry for a path other than the root.
 
-    ``directory_id`` identifies the parent directory. ``header`` is None if the entry does not exist, and ``version`` is
-    the entry's version in db. If the parent directory is missing, ``making`` holds the reads and writes that create it.
+    ``directory_id`` identifies the parent directory. ``header`` is the entry's metadata, or None if the entry does not
+    exist, and ``version`` is the entry's version in db. If the parent directory is missing, ``making`` holds the reads
+    and writes that create it.
     """
 
     directory_id: str
@@ -106,7 +107,7 @@ class Tree:
     """A node's interface to the directory tree in db: looks up, lists, creates and changes entries.
 
     All methods may be called concurrently. They raise ``BadRequest`` for an invalid path, and db's errors if it is
-    unavailable. ``keep`` is the number of previous versions kept per file, unless the file's header overrides it.
+    unavailable. ``keep`` is the number of previous versions kept per file, unless the file's own metadata overrides it.
     """
 
     def __init__(
@@ -125,7 +126,11 @@ class Tree:
         return paths.parts(path, self._path_size_bytes_max)
 
     async def ready(self) -> None:
-        """Create the db containers and the root directory on the cluster's first use. Later calls are cheap."""
+        """Create the file system's db containers (key-value collections) and the root directory on the cluster's first
+        use.
+
+        Later calls are cheap.
+        """
         if self._ready:
             return
         for container in (ENTRIES, INTENTS):
@@ -141,11 +146,14 @@ class Tree:
         self._ready = True
 
     async def find(self, path: str) -> Header:
-        """Return the header of a file or directory. Raises ``NotFound`` or ``NotADirectory``."""
+        """Return the metadata (:class:`Header`) of a file or directory. Raises ``NotFound`` or ``NotADirectory``."""
         return (await self.find_home(path))[0]
 
     async def find_home(self, path: str) -> tuple[Header, str]:
-        """Return the header at ``path`` and the ID of its parent directory. The root is its own parent."""
+        """Return the metadata (:class:`Header`) at ``path`` and the ID of its parent directory.
+
+        The root is its own parent.
+        """
         names = self.parts(path)
         await self.ready()
         if not names:
@@ -156,9 +164,12 @@ class Tree:
         return entry.header, entry.directory_id
 
     async def find_local(self, path: str, local: Callable[[str, str], VersionedValue | None]) -> Header | None:
-        """Return the header at ``path`` from this node's own replica of its shard, or None if it is not there.
+        """Return the metadata (:class:`Header`) at ``path`` from this node's own shard replica, or None if it is not
+        there.
 
-        ``local(container, key)`` reads that replica, and returns None if the node does not hold the shard.
+        Only the last path component is read locally. The parent directory is resolved as usual, which raises
+        ``NotFound`` if it is missing. ``local(container, key)`` reads that replica, and returns None if the node does
+        not hold the shard.
         """
         names = self.parts(path)
         await self.ready()
@@ -172,7 +183,7 @@ class Tree:
         return Header.from_value(paths.join(names), stored.value)
 
     async def entry(self, names: tuple[str, ...], *, absent: bool = False, create: bool = False) -> EntryLookup:
-        """Look up the entry at the non-root path ``names``, without retrying after a conflict.
+        """Look up and return the directory entry at the non-root path ``names``, without retrying after a conflict.
 
         With ``absent``, a missing entry is not an error. With ``create``, missing parent directories are not an error
         either, and the result says how to create them with the entry. Raises ``NotFound``, ``NotADirectory`` or
@@ -196,7 +207,7 @@ class Tree:
         return existing
 
     async def guard(self, found: EntryLookup, names: tuple[str, ...]) -> tuple[list[Read], list[Write]]:
-        """Return the extra reads and writes that a transaction needs to safely create or change an entry.
+        """Return the extra reads and writes that a transaction needs to safely create or change a directory entry.
 
         They verify that the lookup result ``found`` is still current, and create any missing parent directories. The
         write of the entry itself is not included.
@@ -218,7 +229,7 @@ class Tree:
     async def children(self, path: str, start: str = "", limit: int = LIST_LIMIT_MAX) -> Listing:
         """Return one page of a directory's entries, sorted by name. ``start`` is the previous page's ``next_start``.
 
-        A page has fewer than ``limit`` entries if their headers are large. Raises ``NotFound``, ``NotADirectory``, or
+        A page has fewer than ``limit`` entries if their metadata is large. Raises ``NotFound``, ``NotADirectory``, or
         ``BadRequest`` unless ``limit`` is between 1 and :data:`LIST_LIMIT_MAX`.
         """
         if not 1 <= limit <= LIST_LIMIT_MAX:
@@ -236,7 +247,7 @@ class Tree:
         return await self.retry(lambda: self.lookup.at(names, read), names)
 
     async def page(self, directory_id: str, where: str, start: str = "", limit: int = LIST_LIMIT_MAX) -> Listing | None:
-        """Return one page of entries like :meth:`children`, for a directory whose ID is known.
+        """Return one page of a directory's entries like :meth:`children`, for a directory whose ID is known.
 
         Returns None if the scan finds nothing, in which case the directory may no longer exist.
         """
@@ -262,7 +273,10 @@ class Tree:
     # --- changes
 
     async def directory(self, names: tuple[str, ...]) -> str:
-        """Return the ID of the directory at ``names``. Raises ``NotFound`` or ``NotADirectory``."""
+        """Return the ID of the directory with the path components ``names``.
+
+        Raises ``NotFound`` or ``NotADirectory``.
+        """
         await self.ready()
         return await self.retry(lambda: self.lookup.at(names, _same), names)
 
@@ -299,7 +313,8 @@ class Tree:
             return ROOT_ID
 
     async def entry_for(self, names: tuple[str, ...], condition: Condition) -> EntryLookup:
-        """Look up the entry that an operation is about to create or replace, without retrying after a conflict.
+        """Look up the directory entry that an operation is about to create or replace, without retrying after a
+        conflict.
 
         Missing parent directories are planned for creation with the entry. If ``condition`` requires the entry to
         exist, they raise ``PreconditionFailed`` instead.
@@ -319,7 +334,7 @@ class Tree:
         condition: Condition = ALWAYS,
         request: ClientRequest | None = None,
     ) -> Header:
-        """Create a directory and its missing parents, and return its header.
+        """Create a directory and its missing parents, and return its metadata (:class:`Header`).
 
         ``attributes`` apply only if the directory is new. For ``request``, see :meth:`put`. Raises ``AlreadyExists``,
         ``NotADirectory`` or ``PreconditionFailed``.
@@ -374,7 +389,7 @@ class Tree:
     ) -> dict[str, Header]:
         """Create many directories and their missing parents in one transaction (see :meth:`PathResolver.make_all`).
 
-        Returns the headers, by path, of the requested directories that now exist. The caller must create the others
+        Returns the metadata, by path, of the requested directories that now exist. The caller must create the others
         individually.
         """
         names = {self.parts(path): attributes for path, attributes in wanted.items()}
@@ -395,11 +410,13 @@ class Tree:
         type_new: str = DEFAULT_TYPE,
         request: ClientRequest | None = None,
     ) -> tuple[Header, Header | None]:
-        """Commit a new version of a file, which is the write's linearization point. Return (new, previous) header.
+        """Commit a new version of a file, which is the write's linearization point.
 
-        An empty ``type_`` keeps an existing file's MIME type, and gives a new file ``type_new``. Each attempt awaits
-        ``consume`` for further reads and writes to include in the transaction (those of the intent). ``request``
-        identifies a client's write: if an earlier attempt on another node succeeded, that attempt's header is returned.
+        Return its (new, previous) metadata (:class:`Header`). An empty ``type_`` keeps an existing file's MIME type,
+        and gives a new file ``type_new``. Each attempt awaits ``consume`` for further reads and writes to include in
+        the transaction (those that delete the record protecting the write's chunks from garbage collection).
+        ``request`` identifies a client's write: if an earlier attempt on another node succeeded, that attempt's header
+        is returned.
 
         Raises ``IsADirectory``, ``NotADirectory``, ``PreconditionFailed``, and the errors of ``content`` and
         ``consume``.
@@ -463,10 +480,11 @@ class Tree:
     async def _as_written(
         self, request: ClientRequest, names: tuple[str, ...], header: Header, before: Header | None, new: bool
     ) -> tuple[Header, Header | None]:
-        """Return the result of :meth:`put` for a write that this attempt or an earlier one has committed.
+        """Return the file's (new, previous) metadata, as :meth:`put` does, for a write that this attempt or an earlier
+        one has committed.
 
-        ``header`` is the header that this attempt built. ``new`` means that the entry has a version that did not exist
-        before this attempt.
+        ``header`` is the metadata that this attempt built. ``new`` means that the entry has a version that did not
+        exist before this attempt.
         """
         if new and not request.repeated:
             return header, before
@@ -492,14 +510,18 @@ class Tree:
         new: Content,
         attributes: Attributes,
     ) -> Header:
-        """Build the header for the file version that follows ``before``, with the current timestamp."""
+        """Return the metadata (:class:`Header`) for the file version that follows ``before``, with the current
+        timestamp.
+        """
         version = before.version + 1 if before else 1
         stamp = self.transactions.stamp()
         header = Header(paths.join(names), stamp, type_, version, write_id, new, attributes=attributes)
         return self.with_past(header, before)
 
     def with_past(self, header: Header, before: Header | None) -> Header:
-        """Return ``header`` with the previous versions from ``before`` attached, within the count and size limits."""
+        """Return the file metadata ``header`` with the previous versions from the older metadata ``before`` attached,
+        within the count and size limits.
+        """
         keep = self._keep if header.attributes.keep is None else header.attributes.keep
         past: list[Header] = []
         budget = PAST_SIZE_BYTES_MAX - header.size_in_db()
@@ -513,7 +535,8 @@ class Tree:
     async def change(
         self, path: str, make: Callable[[Header], Header], condition: Condition = ALWAYS
     ) -> tuple[Header, Header]:
-        """Atomically replace the header at ``path`` with ``make(header)``, and return the new and old headers.
+        """Atomically replace the metadata (:class:`Header`) of the file or directory ``path`` with ``make(header)``,
+        and return the new and old headers.
 
         The new header must keep the current content or reuse that of a previous version.
         """
@@ -546,7 +569,7 @@ class Tree:
         return await remove(self, path, recursive=recursive, removed=removed, condition=condition)
 
     async def retry(self, attempt: Callable[[], Awaitable[T]], *paths_used: tuple[str, ...]) -> T:
-        """Retry ``attempt`` until it does not conflict, invalidating the cached lookups after each conflict.
+        """Retry ``attempt`` until it does not conflict, invalidating the cached path lookups after each conflict.
 
         ``paths_used`` lists all paths that the attempt looks up, with the main one first.
         """
@@ -569,7 +592,10 @@ async def _same(directory_id: str) -> str:
 
 
 def _written_by(write_id: str, header: Header | None) -> Header | None:
-    """Return the current or previous version in ``header`` that the write ``write_id`` created, or None."""
+    """Return the metadata of the file version that the write ``write_id`` created, or None if there is none.
+
+    ``header`` is the file's current metadata, which includes its previous versions.
+    """
     versions = (header, *header.past) if header is not None else ()
     return next((version for version in versions if version.write_id == write_id), None)
 

@@ -2,8 +2,8 @@
 
 Listed individually, each directory costs a call to a node, a call from that node to the leader of the directory's
 shard, and a check for renamed ancestors. Here, the node descends by ID into the subdirectories whose shards it leads.
-It returns the others to the client, which sends them to their leaders. Headers with inline content are therefore not
-sent between nodes, and all nodes work in parallel.
+It returns the others to the client, which sends them to their leaders. Metadata records, which include the content of
+small files, are therefore not sent between nodes, and all nodes work in parallel.
 
 Each entry is an array of only the fields needed for a comparison with a local file: see :func:`entry_of`.
 """
@@ -56,7 +56,8 @@ def is_pending_listing(wire: Any) -> bool:
 
 
 def entry_of(name: str, value: Any) -> list[Any]:
-    """Convert a header's db value to the listing entry ``[kind, name, mode, modified, size, mtime_ms, checksum]``.
+    """Convert the stored metadata (header) of a file or directory to the listing entry
+    ``[kind, name, mode, modified, size, mtime_ms, checksum]``.
 
     A directory gets only the first four fields. ``kind`` is ``dir``, ``file`` or ``link``. ``mode`` and ``modified``
     are as in :mod:`gostore.services.fs.attributes`, or null if unset. Raises ``KeyError`` or ``TypeError`` if ``value``
@@ -70,7 +71,8 @@ def entry_of(name: str, value: Any) -> list[Any]:
 
 
 async def list_together(tree: Tree, places: Sequence[PendingListing]) -> dict[str, Any]:
-    """List the directories ``places`` and the subdirectories that this node leads, until a size or time limit.
+    """List the directories ``places`` and the subdirectories whose database shards this node leads, until a size or
+    time limit.
 
     In the result, ``folders`` holds ``[path, entries]`` pairs, where ``entries`` is null if the directory does not
     exist. A large directory may appear several times. ``left`` holds the directories that remain to be listed.

@@ -1,4 +1,4 @@
-"""Batched reads of small files in one directory: one scan for the headers, and one call per node for the chunks.
+"""Batched reads of small files in one directory: one scan for their metadata, and one call per node for the chunks.
 
 Read individually, each file costs one call to its directory's shard and one to a holder of its chunk. A batch skips
 missing files, directories, and files that do not fit in the reply. The client reads these individually, so that an
@@ -25,7 +25,8 @@ FILES_MAX: Final = 256
 
 
 async def read_file_headers(tree: Tree, folder: str, wanted: Sequence[str]) -> dict[str, Header]:
-    """Return the headers of the files ``wanted`` in ``folder``, by name, omitting missing names and directories.
+    """Return the metadata (:class:`Header`) of the files ``wanted`` in ``folder``, by name, omitting missing names and
+    directories.
 
     Raises ``NotFound``, ``NotADirectory`` and the errors of db.
     """
@@ -69,7 +70,7 @@ async def read_together(
 ) -> list[tuple[Header, bytes] | None]:
     """Read several small files of one directory, up to ``size_bytes_max`` bytes in total.
 
-    Returns ``(header, content)`` for each name, or None if the client must read that file individually.
+    Returns ``(metadata, content)`` for each name, or None if the client must read that file individually.
     """
     try:
         headers = await read_file_headers(tree, folder, names)

@@ -1,4 +1,6 @@
-"""Batched writes: store several small files of one directory atomically, with one intent and one transaction.
+"""Batched writes: store several small files of one directory atomically, in one transaction.
+
+One intent (a db record that protects chunks from garbage collection) covers all files.
 
 Written individually, a file costs two replicated commits, which is most of the work for a small file. A client that
 uploads a directory therefore sends many files in one call. If anything fails (a name belongs to a directory, a file
@@ -96,7 +98,7 @@ class _BatchWrite:
         self._write_id = request.write_id
 
     async def write(self, files: Sequence[SmallFile]) -> bool:
-        """Store the chunks and commit the headers of all files.
+        """Store the chunks and commit the metadata of all files of a batch.
 
         Unlike :func:`write_file_batch`, a failure here does not fence off attempts in flight on other nodes.
         """
@@ -142,7 +144,7 @@ class _BatchWrite:
         """Store the chunks of all files, after recording them in an intent, which protects them from garbage
         collection.
 
-        Returns the intent, or None if all contents fit inline in their headers.
+        Returns the intent, or None if all contents fit inline in the files' metadata.
         """
         budget = INLINE_SIZE_BYTES_MAX
         pieces: list[tuple[Chunk, bytes]] = []
@@ -171,7 +173,11 @@ class _BatchWrite:
         self._shop.collector.want()
 
     async def _look(self, writers: Sequence[Writer], folder: tuple[str, ...]) -> list[EntryLookup]:
-        """Read the current entries for the batch's file names, without retrying. Raises ``IsADirectory``."""
+        """Return the current directory entries for the batch's file names, or an empty list if their directory is
+        missing.
+
+        Does not retry. Raises ``IsADirectory``.
+        """
         tree = self._shop.tree
         directory = await tree.folder(folder)
         if directory.making is not None:
@@ -189,9 +195,9 @@ class _BatchWrite:
     async def _commit(
         self, writers: Sequence[Writer], old: Sequence[EntryLookup], folder: tuple[str, ...], intent: Intent | None
     ) -> list[Header] | None:
-        """Make one attempt to commit the headers, and return them, or None after a conflict.
+        """Make one attempt to commit the metadata of a batch of files, and return it, or None after a conflict.
 
-        ``old`` holds the entries that they replace. If it is empty, the files are assumed not to exist.
+        ``old`` holds the directory entries to be replaced. If it is empty, the files are assumed not to exist.
         """
         tree = self._shop.tree
         directory = await tree.retry(lambda: tree.folder(folder), folder)

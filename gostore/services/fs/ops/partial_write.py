@@ -47,7 +47,8 @@ class _RetainedContent:
 
 
 async def splice(store: ChunkStore, old: Content | None, offset: int | None, cut: bool) -> Content:
-    """Return the content that results from writing the bytes of ``store`` into ``old`` at ``offset``.
+    """Return the content that results from writing the new bytes that the writer ``store`` holds into the file content
+    ``old`` at ``offset``.
 
     An ``offset`` of None appends. With ``cut``, the old content after the written range is dropped. Raises
     ``TooLarge``, and the errors of fetching and storing chunks.
@@ -82,7 +83,9 @@ def check_size(size: int, chunk_size_bytes: int) -> None:
 
 
 async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _RetainedContent:
-    """Return the parts of ``old`` outside the range from ``start`` to ``end``, fetching the boundary chunks."""
+    """Return the parts of the file content ``old`` outside the range from ``start`` to ``end``, fetching the boundary
+    chunks.
+    """
     rest = _RetainedContent()
     if old.inline is not None:
         rest.left, rest.right = old.inline[:start], old.inline[end:]
@@ -103,7 +106,8 @@ async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _Retai
 
 
 async def _fill(store: ChunkStore, left: bytes, gap: int) -> tuple[list[Chunk], bytes]:
-    """Store ``left`` followed by ``gap`` zeros as full chunks, and return these chunks and the leftover bytes.
+    """Store the bytes ``left`` followed by ``gap`` zero bytes as full chunks, and return these chunks and the leftover
+    bytes.
 
     All chunks that consist only of zeros are identical, so only one is stored.
     """

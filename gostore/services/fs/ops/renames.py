@@ -1,8 +1,9 @@
-"""Renames and copies, which change only headers and directory links and never move file content.
+"""Renames and copies, which change only metadata (headers) and directory entries, and never move file content.
 
 Moving a directory changes a single link. A file's header may move from a key that a running garbage collection has not
-yet scanned to one that it has already scanned. The file's chunks are therefore announced in an intent and pinned, as
-for a new write (:mod:`gostore.services.fs.content.intents`, :mod:`gostore.services.fs.maintenance.gc`).
+yet scanned to one that it has already scanned. The file's chunks are therefore announced in an intent (a db record that
+protects them from collection) and pinned, as for a new write (:mod:`gostore.services.fs.content.intents`,
+:mod:`gostore.services.fs.maintenance.gc`).
 """
 
 from __future__ import annotations
@@ -30,7 +31,10 @@ COPY_PAGE: Final = 100
 
 @dataclass(slots=True)
 class _ChunkReservation:
-    """Protects existing chunks from garbage collection, with an intent, while a rename or copy writes a header."""
+    """Protects existing chunks from garbage collection, while a rename or copy writes a file's metadata.
+
+    It lists them in a database record, the *intent*.
+    """
 
     shop: WriterContext
     intent: Intent | None = None
@@ -41,7 +45,7 @@ class _ChunkReservation:
         """Protect a file's chunks from garbage collection: list them in a db record (the *intent*) and pin them on
         their owners.
 
-        Returns the reads and writes that consume the intent in the header's transaction.
+        Returns the reads and writes that delete the intent in the transaction that commits the file's metadata.
         """
         self.attempts += 1
         new = [chunk for chunk in header.referenced() if chunk.key not in self.keys]
@@ -64,7 +68,8 @@ async def move(
     condition: Condition = ALWAYS,
     replacing: Condition = ALWAYS,
 ) -> Header:
-    """Rename a file or directory atomically, creating missing parents of the target, and return its header.
+    """Rename a file or directory atomically, creating missing parents of the target, and return its metadata
+    (:class:`Header`).
 
     With ``overwrite``, an existing file at the target is replaced. ``condition`` is a precondition on the source, and
     ``replacing`` one on the target. Raises ``NotFound``, ``AlreadyExists``, ``PreconditionFailed``, or ``BadRequest``
@@ -115,7 +120,10 @@ async def move(
 async def copy(
     shop: WriterContext, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
 ) -> Header:
-    """Copy a file by writing a new header that shares its chunks. Raises the same errors as :func:`move`."""
+    """Copy a file by writing new metadata (:class:`Header`) that references the same chunks.
+
+    Raises the same errors as :func:`move`.
+    """
     tree = shop.tree
     old, new = _both(shop, source, target)
     write_id = tree.transactions.new_id()
@@ -182,7 +190,7 @@ async def copy_tree(shop: WriterContext, source: str, target: str, *, overwrite:
 async def _copy_below(
     shop: WriterContext, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]
 ) -> None:
-    """Call ``one(header, target path)`` for every entry in the tree below the directory ``source``."""
+    """Call ``one(metadata, target path)`` for every entry in the tree below the directory ``source``."""
     stack = [(source, target)]
     while stack:
         here, there = stack.pop()

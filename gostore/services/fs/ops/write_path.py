@@ -1,9 +1,10 @@
-"""The write path: split streamed content into chunks, store them on the ring, and commit the file's header.
+"""The write path: split streamed content into chunks, store them on the ring, and commit the file's metadata (its
+header).
 
-A chunked write commits an intent, then stores the chunks, then commits the header
-(:mod:`gostore.services.fs.content.intents` explains why). The file exists once its header is committed. A small file is
-stored inline in its header and needs no intent. Single-call writes, upload sessions and REST uploads all use
-:class:`Writer`.
+A chunked write commits an intent (a db record that protects its chunks from garbage collection), then stores the
+chunks, then commits the header (:mod:`gostore.services.fs.content.intents` explains why). The file exists once its
+header is committed. A small file is stored inline in its header and needs no intent. Single-call writes, upload
+sessions and REST uploads all use :class:`Writer`.
 """
 
 from __future__ import annotations
@@ -157,7 +158,10 @@ class Writer:
             raise
 
     async def ready(self) -> None:
-        """Wait until the transfer budget allows more content. For backpressure, call this before reading input."""
+        """Wait until the node's memory budget for file transfers allows more content.
+
+        For backpressure, call this before reading input.
+        """
         await self._make_room(min(UNCOUNTED_BYTES, self.chunk_size_bytes))
 
     async def _make_room(self, size: int) -> None:
@@ -182,7 +186,7 @@ class Writer:
                 self._held += 1
 
     async def commit(self) -> Header:
-        """Store the remaining content, commit the file, and return its header.
+        """Store the remaining content, commit the file, and return its metadata (:class:`Header`).
 
         Raises the errors of db and of the nodes that store the chunks.
         """
@@ -231,7 +235,9 @@ class Writer:
         return await self._shop.intents.consume(self._intent) if self._intent is not None else ([], [])
 
     def _attributes_after(self, before: Header | None) -> Attributes:
-        """Return the new version's attributes: those kept from ``before``, the detected charset, and those given."""
+        """Return the new file version's attributes: those kept from the previous version ``before``, the detected
+        charset, and those given.
+        """
         attributes = before.attributes if before is not None and before.type != LINK_TYPE else Attributes()
         if self._place is None:
             attributes = attributes.lasting()
@@ -279,14 +285,19 @@ class Writer:
     # --- for batched writes: take(), prepare(), then header_after() in each commit attempt
 
     def prepare(self, *, inline: bool) -> list[tuple[Chunk, bytes]]:
-        """Finalize the buffered content for a batched write, and return the chunks to store (none if ``inline``)."""
+        """Finalize the buffered content for a batched write, and return the chunks to store (none if the content is
+        stored ``inline`` in the file's metadata).
+        """
         pieces = [] if inline else self._pieces(self._cut(len(self._buffer)))
         data = bytes(self._buffer) if inline else None
         self._content = Content(self.size, self._hash.hexdigest(), data, tuple(chunk for chunk, _ in pieces))
         return pieces
 
     def header_after(self, before: Header | None, write_id: str) -> Header:
-        """Build the header of the new file version that replaces ``before``. Call :meth:`prepare` first."""
+        """Return the metadata (:class:`Header`) of the new file version that replaces ``before``.
+
+        Call :meth:`prepare` first.
+        """
         assert self._content is not None, "prepare() comes first"
         return self._shop.tree.next_header(
             self.names, self._type, before, write_id, self._content, self._attributes_after(before)
@@ -361,7 +372,7 @@ class Writer:
         return blocks
 
     async def _keep_blocks(self, blocks: list[bytes]) -> list[Chunk] | GoStoreError:
-        """Store ``blocks`` as a background task, and return the chunks or the error.
+        """Store the ``blocks`` of file content as chunks in a background task, and return the chunks or the error.
 
         The error is returned, not raised, because it belongs to the caller of :meth:`append` or :meth:`commit` and is
         not a failure of the node's task.
@@ -386,7 +397,7 @@ class Writer:
             self._shop.room.give(slots)
 
     async def _stored(self) -> None:
-        """Wait for the batch that is being stored in the background, and raise its error if it failed."""
+        """Wait for the batch of chunks that is being stored in the background, and raise its error if it failed."""
         if self._storing is not None:
             chunks = await self._storing
             if isinstance(chunks, GoStoreError):
@@ -436,7 +447,10 @@ class UploadSessions:
         return len(self._sessions)
 
     def begin(self, writer: Writer) -> str:
-        """Open a session for ``writer`` and return its ID. Raises ``Unavailable`` at :data:`SESSIONS_MAX` sessions."""
+        """Open an upload session for ``writer`` and return its ID.
+
+        Raises ``Unavailable`` at :data:`SESSIONS_MAX` sessions.
+        """
         if len(self._sessions) >= SESSIONS_MAX:
             raise Unavailable(
                 f"{self._shop.env.name} has {SESSIONS_MAX} uploads in progress; try again later or on another node"
@@ -487,7 +501,7 @@ class UploadSessions:
         return upload
 
     async def run(self) -> None:
-        """Periodically abort the sessions whose lease has expired, until cancelled."""
+        """Periodically abort the upload sessions that have been idle for longer than their lease, until cancelled."""
         loop, lease_s = asyncio.get_running_loop(), self._shop.config.intent_lease_s
         while True:
             await asyncio.sleep(lease_s / 4)

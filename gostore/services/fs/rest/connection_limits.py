@@ -56,7 +56,10 @@ class BoundedServer(web.Server):
 
     @contextlib.contextmanager
     def serving(self, request: web.BaseRequest) -> Iterator[bool]:
-        """Hold a request slot while ``request`` is served. The context yields False if no slot is available."""
+        """Count ``request`` towards the limit of concurrent HTTP requests while it is served.
+
+        The context yields False if there is no room for it.
+        """
         if self._serving >= REQUESTS_MAX and not self._close_stalled():
             yield False
             return
@@ -72,7 +75,9 @@ class BoundedServer(web.Server):
 
     @contextlib.contextmanager
     def waiting(self, request: web.BaseRequest) -> Iterator[None]:
-        """Mark the request's connection as waiting for the client to send or read, which makes it evictable."""
+        """Mark the request's connection as waiting for the client to send or read, so that the server may close it at a
+        limit.
+        """
         connection = request.protocol
         if connection in self._transports:
             self._stalled[connection] = self._loop.time()

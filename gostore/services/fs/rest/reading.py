@@ -1,4 +1,4 @@
-"""Handlers for GET and HEAD requests: a file's content, header, versions and storage locations.
+"""Handlers for GET and HEAD requests: a file's content, metadata, versions and storage locations.
 
 Directory listings are in :mod:`gostore.services.fs.rest.listing`.
 """

@@ -212,7 +212,7 @@ class RestServer:
             )
 
     def _shared(self, request: web.BaseRequest) -> dict[str, str]:
-        """Return the CORS headers that allow the origins in ``rest.cors_origins`` to read the response."""
+        """Return the CORS headers that let the web origins in the setting ``rest.cors_origins`` read the response."""
         origin, allowed = request.headers.get("Origin"), self._config.cors_origins
         if not allowed:
             return {}

@@ -229,7 +229,10 @@ async def _fill(writer: Writer, pieces: AsyncGenerator[bytes, None], digest: str
 
 
 def _place(request: web.BaseRequest) -> WritePosition | None:
-    """Parse the write position from ``off=N`` or ``off=end``, and ``cut=1``. Return None for a whole-file write."""
+    """Return the position of a partial write from the URL query parameters ``off=N`` or ``off=end``, and ``cut=1``.
+
+    Return None for a whole-file write.
+    """
     cut = query.flag(request, "cut")
     if request.rel_url.query.get("off") == "end":
         return WritePosition(None, cut)
