@@ -299,7 +299,10 @@ class Worker:
 
     @property
     def quick(self) -> bool:
-        """Whether the average sync is about as short as one iteration of the event loop (see :data:`QUICK_S`)."""
+        """Whether this worker thread's average disk sync is about as short as one iteration of the event loop.
+
+        The threshold is :data:`QUICK_S`.
+        """
         return self._sync_s < QUICK_S
 
     def sync(self, descriptor: int) -> None:

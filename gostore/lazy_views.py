@@ -31,7 +31,9 @@ HOMES: Final = {
 
 
 def load_view(name: str, method: str) -> Callable[..., Any]:
-    """Import and return the class or function ``name``. ``method`` names the caller, for the error message.
+    """Import and return the diagram, widget or player class or function ``name``.
+
+    ``method`` names the caller, for the error message.
 
     Raises :class:`NotSupported` if the notebook packages are not installed.
     """

@@ -84,7 +84,7 @@ def _raft_tunables(config: NodeConfig) -> RaftTunables:
 
 
 class Node(StoppableNode):
-    """One node of the store. All its services share one RPC endpoint, one write-ahead log and one chunk store."""
+    """One node of the storage cluster. Its services share one RPC endpoint, write-ahead log and file chunk store."""
 
     def __init__(self, config: NodeConfig, env: Env) -> None:
         super().__init__()
@@ -233,7 +233,7 @@ class Node(StoppableNode):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a node in a child of the launcher's fork server, and return its exit status.
+    """Run a node in a process that the cluster launcher has forked, and return its exit status.
 
     ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``. The outcome of the start
     is reported on ``ready_fd``; see :func:`gostore.node_process.run_forked`.

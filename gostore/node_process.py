@@ -1,4 +1,4 @@
-"""The entry point and signal handling of a process that runs one node, with the store or a user's protocol class."""
+"""The entry point and signal handling of a process that runs one node: a storage node or a user's protocol class."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ N = TypeVar("N", bound=StoppableNode)
 
 
 def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
-    """Run a node's coroutine ``serve(on_ready)`` in a child of the launcher's fork server, and return the exit status.
+    """Run a node's coroutine ``serve(on_ready)`` in a process forked by the launcher, and return the exit status.
 
     One JSON line on ``ready_fd`` reports either that the node answers calls (``{"ready": {...}}``) or why it could not
     start (``{"error": [...]}``, in the format of ``GoStoreError.to_wire``).
@@ -60,7 +60,7 @@ def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, 
 async def open_real_node(
     make: Callable[[NodeConfig, Env], N], config: NodeConfig, sockets: dict[str, socket.socket]
 ) -> AsyncIterator[N]:
-    """Yield a new node with a real environment. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""
+    """Yield a new node with a real clock and disk. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""
     logging.basicConfig(format=LOG_FORMAT, level=logging.INFO)
     env = real_env(config.name, config.data_dir, sockets=sockets)
     node, loop = make(config, env), asyncio.get_running_loop()

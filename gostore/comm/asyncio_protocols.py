@@ -1,10 +1,10 @@
-"""The asyncio protocol classes of an endpoint: its UDP socket, incoming connections and outgoing streams.
+"""The asyncio protocol classes of an RPC endpoint: its UDP socket, and incoming and outgoing TCP connections.
 
 Each direction between two nodes has its own TCP connection, opened by the side that has a large message to send. A
 client gets its replies on the connections that it opened (:meth:`InboundConnection.answer_here`), because a firewall
 may block connections to it.
 
-A stream begins with a packet without frames, which authenticates it. Until a packet with a valid tag has arrived, an
+A stream begins with a packet without messages, which authenticates it. Until a packet with a valid tag has arrived, an
 accepted connection may buffer at most ``UNPROVEN_SIZE_BYTES_MAX`` bytes.
 """
 
@@ -134,7 +134,7 @@ class InboundConnection(asyncio.BufferedProtocol):
             transport.close()
 
     def answer_here(self, stream: Stream) -> None:
-        """Attach ``stream`` to this accepted connection, so that its packets are sent back over it."""
+        """Make the send queue ``stream`` write to this accepted TCP connection, so that replies go back over it."""
         self.back = stream
         if self._transport is not None:
             stream.connection_made(self._transport)
@@ -200,16 +200,16 @@ class Stream(asyncio.BufferedProtocol):
 
     @property
     def congested(self) -> bool:
-        """Whether so many bytes are queued that senders should wait in :meth:`writable`."""
+        """Whether so many bytes are queued on this TCP connection that senders should wait in :meth:`writable`."""
         return self.queued_bytes > STREAM_QUEUE_SIZE_BYTES
 
     @property
     def busy(self) -> bool:
-        """Whether some packets have not been handed to the kernel yet."""
+        """Whether some packets queued on this TCP connection have not been handed to the kernel yet."""
         return self._full or bool(self._queue)
 
     async def writable(self) -> None:
-        """Wait until the stream is no longer congested, or is closed."""
+        """Wait until this TCP connection's send queue is no longer congested, or the connection is closed."""
         while self.congested and not self.closed:
             waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._waiters.append(waiter)
@@ -254,7 +254,7 @@ class Stream(asyncio.BufferedProtocol):
             self.reader.buffer_updated(nbytes)
 
     def take_queue(self) -> list[Parts]:
-        """Remove and return the unwritten packets, so that another stream to the same peer can send them."""
+        """Remove and return the unwritten packets, so that another TCP connection to the same peer can send them."""
         queue, self._queue, self.queued_bytes = self._queue, deque(), 0
         return [parts for parts, _ in queue]
 

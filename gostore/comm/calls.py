@@ -96,7 +96,10 @@ class CallLimits:
 
 
 class CalleeState:
-    """A caller's state for one callee: session, pending calls and reply times. ``session`` is 0 while unknown."""
+    """An RPC caller's state for one callee: session, pending calls and reply times.
+
+    ``session`` is the number under which the callee detects this caller's duplicates, or 0 while unknown.
+    """
 
     __slots__ = (
         "arriving_s",
@@ -123,13 +126,13 @@ class CalleeState:
         self.usual_s = self.deviation_s = 0.0  # smoothed mean and deviation of the reply time
 
     def took(self, seconds: float) -> None:
-        """Update the smoothed mean and deviation of the reply time with one measurement."""
+        """Update the smoothed mean and deviation of a callee's reply time with one measurement."""
         error_s = seconds - self.usual_s
         self.usual_s += error_s / 8
         self.deviation_s += (abs(error_s) - self.deviation_s) / 4
 
     def fresh(self, now_s: float) -> bool:
-        """Return whether the session was active recently enough to send a request without a new hello."""
+        """Return whether the callee was heard recently enough to send it a request without a new session handshake."""
         return self.session != 0 and now_s - self.heard_s < HELLO_IDLE_S
 
 
@@ -205,7 +208,7 @@ class Caller:
         return self._calls.get(request_id)
 
     def new_id(self) -> int:
-        """Return a new request id, unique within this incarnation of the endpoint."""
+        """Return a new request id, unique within this incarnation (one start) of the RPC endpoint."""
         request_id = self._next_id
         self._next_id += 1
         return request_id
@@ -228,11 +231,11 @@ class Caller:
         patience_s: float | None = None,
         repeatable: bool = False,
     ) -> tuple[OutCall, int]:
-        """Register a new call, and return it with the driver's first action, SEND or HELLO.
+        """Register a new RPC; return it with the first action to perform: SEND, or HELLO (a session handshake).
 
-        ``size_bytes`` is the memory that a passive (redirected) call holds. For ``patience_s`` and ``repeatable``, see
-        *Patience* in the module docstring. The driver must report each SEND that it performs with :meth:`sent`. Raises
-        :class:`Unavailable` if too many calls are in flight.
+        ``size_bytes`` is the memory that a passive (redirected) call holds. The call fails early if the callee is
+        silent for ``patience_s``; once it has been sent, only if it is ``repeatable``. The endpoint must report each
+        SEND that it performs with :meth:`sent`. Raises :class:`Unavailable` if too many calls are in flight.
         """
         if passive:
             if self._passive >= PASSIVE_MAX or self._passive_bytes + size_bytes > PASSIVE_SIZE_BYTES_MAX:
@@ -254,7 +257,10 @@ class Caller:
         return call, self._action(call, now_s)
 
     def sent(self, call: OutCall) -> None:
-        """Record that the request is being sent, which binds it to the callee's current incarnation and session."""
+        """Record that a request is being sent.
+
+        From now on, it fails if the callee restarts or loses the RPC session.
+        """
         call.bound = True
         call.sends += 1
         call.attempts_left -= 1
@@ -279,7 +285,7 @@ class Caller:
         return call
 
     def working(self, request_id: int, now_s: float) -> None:
-        """Handle the callee's report that it is still working: do not count this attempt, and delay the next."""
+        """Handle the callee's report that it is still running a request: do not count this attempt, and retry later."""
         call = self._calls.get(request_id)
         if call is not None and not call.passive:
             call.at_work = True
@@ -288,7 +294,7 @@ class Caller:
 
     @property
     def hello_wait_s(self) -> float:
-        """The interval, in seconds, after which an unanswered hello is retransmitted."""
+        """The interval, in seconds, after which an unanswered session handshake (hello) is retransmitted."""
         return self._limits.attempt_timeout_s / 2
 
     def greeting(self, conversation: CalleeState, now_s: float) -> int:
@@ -304,7 +310,9 @@ class Caller:
     def greeted(
         self, conversation: CalleeState, hello_id: int, incarnation: int, session: int, now_s: float
     ) -> tuple[list[OutCall], list[OutCall]]:
-        """Handle the reply to a hello. Return the calls lost with the previous session, and the calls to send now.
+        """Handle the reply to a session handshake (hello).
+
+        Return the calls lost with the old session, and those to send.
 
         Replies to earlier hellos are ignored.
         """
@@ -318,14 +326,20 @@ class Caller:
         return lost, [call for call in conversation.calls.values() if not call.bound]
 
     def met(self, conversation: CalleeState, incarnation: int) -> list[OutCall]:
-        """Record the callee's incarnation. Return the calls lost with the previous one, which fail as Forgotten."""
+        """Record the callee's incarnation, which grows on restart. If it changed, end and return the calls sent.
+
+        Those calls fail with ``Forgotten``, because they may or may not have run.
+        """
         if incarnation == conversation.incarnation:
             return []
         conversation.incarnation = incarnation
         return self.lost(conversation)
 
     def lost(self, conversation: CalleeState) -> list[OutCall]:
-        """Handle the callee's loss of the session. End and return the calls bound to it, which fail as Forgotten."""
+        """Handle the callee's loss of its duplicate-detection state: end and return the calls already sent to it.
+
+        Those calls fail with ``Forgotten``, because they may or may not have run.
+        """
         conversation.session = 0
         ended = [call for call in conversation.calls.values() if call.bound]
         for call in ended:
@@ -333,7 +347,7 @@ class Caller:
         return ended
 
     def nudge(self, call: OutCall, now_s: float) -> int:
-        """Return the driver's next action for a forwarded request that its original caller has retransmitted."""
+        """Return the next action (SEND, HELLO or WAIT) for a forwarded request that its original caller resent."""
         return WAIT if call.done else self._action(call, now_s)
 
     def next_due_s(self) -> float | None:
@@ -348,7 +362,10 @@ class Caller:
         return None
 
     def due(self, now_s: float) -> list[tuple[int, OutCall]]:
-        """Return ``(SEND, HELLO or TIMEOUT, call)`` for each call whose timer has expired. TIMEOUT ends the call."""
+        """Return ``(action, call)`` for each RPC whose timer has expired.
+
+        The action is SEND (retransmit), HELLO (repeat the session handshake) or TIMEOUT, which ends the call.
+        """
         effects = []
         while (when := self.next_due_s()) is not None and when <= now_s:
             call = self._calls[heapq.heappop(self._due)[1]]
@@ -388,7 +405,7 @@ class Caller:
 
 
 class ReplyCache:
-    """Tracks the cached replies of all sessions in order of completion, and enforces their common size limit."""
+    """Tracks the RPC replies cached for all callers, in order of completion, and enforces their common size limit."""
 
     __slots__ = ("_order", "size_bytes")
 
@@ -407,7 +424,8 @@ class ReplyCache:
     def shrink(self, latest: Session) -> None:
         """Evict the oldest replies until the cache is within its size limit, sparing the reply just added.
 
-        ``latest`` is the session of that reply. If it holds more than its share, its own replies are evicted first.
+        ``latest`` is the session (per-caller state) of that reply. If it holds more than its share, its own replies are
+        evicted first.
         """
         while self.size_bytes > ANSWERS_SIZE_BYTES_MAX and len(self._order) > 1:
             if len(latest.done) > 1 and latest.size_bytes > ANSWERS_SHARE_MAX * ANSWERS_SIZE_BYTES_MAX:
@@ -466,7 +484,7 @@ class Session:
 
     @property
     def size_bytes(self) -> int:
-        """Total size of this session's cached replies. It is recomputed, so use it only when the cache is full."""
+        """Total size of the replies cached for this caller. It is recomputed, so use it only when the cache is full."""
         return sum(size_bytes for _, size_bytes in self.done.values())
 
     def evict(self, request_id: int) -> None:
@@ -475,7 +493,7 @@ class Session:
         self.evicted_below = max(self.evicted_below, request_id + 1)
 
     def close(self) -> None:
-        """Close the session and drop its cached replies, because the caller was evicted or has restarted."""
+        """Drop the replies cached for a caller and close its RPC session, because it was evicted or has restarted."""
         self.closed = True
         for request_id in tuple(self.done):
             self._remove(request_id)
@@ -506,7 +524,10 @@ class Callee:
         return self._sessions.get(name)
 
     def hello(self, name: str, incarnation: int) -> int:
-        """Handle a caller's hello and return its session number. The driver drops hellos from old incarnations."""
+        """Handle a caller's session handshake (hello) and return its session number.
+
+        The endpoint must drop hellos that the caller sent before its latest restart.
+        """
         session = self._sessions.get(name)
         if session is None or session.incarnation != incarnation:
             self.forget(name)
@@ -515,7 +536,7 @@ class Callee:
         return session.number
 
     def forget(self, name: str) -> None:
-        """Evict a caller's session. Its requests are rejected until it sends a new hello."""
+        """Evict a caller's duplicate-detection state. Its requests are rejected until it repeats the handshake."""
         session = self._sessions.pop(name, None)
         if session is not None:
             session.close()
@@ -523,7 +544,7 @@ class Callee:
     def request(
         self, session: Session | None, number: int, request_id: int, acknowledged_below: int, *, poke: bool = False
     ) -> int:
-        """Decide what to do with a request that names the session ``number`` of this incarnation. Return one of:
+        """Decide what to do with an RPC request, given the ``number`` of the caller's session. Return one of:
 
         * RUN: the request is new; run it and then call :meth:`finish`.
         * WORKING: it is still running. RESEND: it has finished; resend the reply from :meth:`kept`.

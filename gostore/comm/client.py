@@ -1,4 +1,4 @@
-"""The client side of an endpoint: sends requests, retries them and completes their futures, with a single timer.
+"""The client side of an RPC endpoint: sends requests, retries them and completes their futures, with one timer.
 
 It performs the effects that :class:`gostore.comm.calls.Caller` decides.
 """
@@ -23,10 +23,10 @@ from gostore.env import Env
 
 
 class PendingCall:
-    """The driver's data for a pending call: the frame to send, and where its result goes.
+    """The RPC client's data for a pending call: the message to send, and where its result goes.
 
-    The result goes to ``future``, or for a redirected request to ``origin``. ``serial`` identifies the stream that
-    carries the request, and ``error`` is the reason why a redirected request failed.
+    The result goes to ``future``, or for a redirected request to ``origin``, its original caller. ``serial`` identifies
+    the TCP connection that carries the request, and ``error`` is the reason why a redirected request failed.
     """
 
     __slots__ = ("error", "frame", "future", "origin", "peer", "serial")
@@ -41,9 +41,10 @@ class PendingCall:
 
 
 class RpcClient:
-    """Sends and retries the outgoing calls of one endpoint, and handles their replies.
+    """Sends and retries the outgoing calls of one RPC endpoint, and handles their replies.
 
-    ``epoch()`` returns the epoch of the membership view. ``refer`` reports a failed redirect to the original caller.
+    ``epoch()`` returns the version number of the node's view of the cluster's membership. ``refer`` reports a failed
+    redirect to the original caller.
     """
 
     def __init__(
@@ -108,7 +109,7 @@ class RpcClient:
             self.fail(call, error(call))
 
     def act(self, action: int, call: OutCall) -> None:
-        """Perform the action (SEND, HELLO or TIMEOUT) that :class:`Caller` chose for a call."""
+        """Perform the action chosen for an RPC: SEND its request, send a HELLO (handshake), or fail on TIMEOUT."""
         if action == calls.SEND:
             self._send(call)
         elif action == calls.HELLO:
@@ -134,7 +135,7 @@ class RpcClient:
             pending.future.set_exception(error)
 
     def lose(self, lost: list[OutCall], peer: Peer) -> None:
-        """Fail calls with ``Forgotten``, because the callee has restarted or lost their session."""
+        """Fail calls with ``Forgotten`` (outcome unknown), because the callee restarted or lost its record of them."""
         for call in lost:
             self.fail(
                 call,
@@ -212,7 +213,7 @@ class RpcClient:
         self._arm()
 
     def on_unseen(self, frame: Frame) -> None:
-        """Resend a request in full, because the callee reports that it has not arrived over the stream."""
+        """Resend a request in full, because the callee reports that it has not arrived over the TCP connection."""
         call = self.caller.get(frame.id)
         if call is not None and call.bound:
             call.payload.serial = self._outbox.send(call.payload.peer, call.payload.frame)

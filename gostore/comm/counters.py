@@ -1,4 +1,4 @@
-"""The traffic and error counters of an endpoint."""
+"""The traffic and error counters of an RPC endpoint."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import defaultdict
 
 
 class Traffic:
-    """Counts the packets, bytes and frames in one direction over one transport."""
+    """Counts the packets, bytes and frames (RPC messages) in one direction over one transport."""
 
     __slots__ = ("frames", "packets", "size_bytes")
 
@@ -14,14 +14,14 @@ class Traffic:
         self.packets = self.size_bytes = self.frames = 0
 
     def add(self, size_bytes: int, frames: int) -> None:
-        """Count one packet of ``size_bytes`` that contains ``frames`` frames."""
+        """Count one packet of ``size_bytes`` that contains ``frames`` RPC messages."""
         self.packets += 1
         self.size_bytes += size_bytes
         self.frames += frames
 
 
 class Counts:
-    """An endpoint's counters since startup: traffic per direction and transport, and ``others`` by name."""
+    """An RPC endpoint's counters since startup: traffic per direction and transport, and ``others`` by name."""
 
     __slots__ = ("others", "received_tcp", "received_udp", "sent_tcp", "sent_udp")
 

@@ -42,7 +42,7 @@ SERVED_TO_THE_END: Final = "admin"
 class Answer:
     """A serialized response or error, cached until the caller acknowledges it.
 
-    ``serial`` identifies the stream that it was written to, or is 0.
+    ``serial`` identifies the TCP connection that it was written to, or is 0.
     """
 
     __slots__ = ("body", "data", "kind", "resends", "serial", "size_bytes")
@@ -99,7 +99,7 @@ class ServiceRuntime:
 
 
 class Dispatcher:
-    """Runs incoming requests and passes on their replies (see :meth:`bind`). Async handlers run as node tasks."""
+    """Runs incoming RPC requests and passes on their replies (see :meth:`bind`). Async handlers run as node tasks."""
 
     def __init__(self, env: Env, message_size_bytes_max: int, large_size_bytes: int, pace: Pace) -> None:
         self._env = env
@@ -122,7 +122,7 @@ class Dispatcher:
         redirect: Callable[[Job, str], None],
         room: Callable[[Job], Awaitable[None]],
     ) -> None:
-        """Connect the dispatcher to its endpoint.
+        """Connect the dispatcher of incoming requests to its RPC endpoint.
 
         ``finish`` sends a reply, ``redirect`` forwards a request, and ``room`` waits until a large reply can be sent.
         """
@@ -138,11 +138,14 @@ class Dispatcher:
 
     @property
     def requests(self) -> dict[str, int]:
-        """Number of requests received since startup, by service. Casts are not counted."""
+        """Number of requests received since startup, by service. One-way messages are not counted."""
         return {name: runtime.requests for name, runtime in sorted(self._runtimes.items())}
 
     def register(self, service: object) -> None:
-        """Add a service's routes. Raises ``TypeError`` if it is not a service and ``ValueError`` for a taken name."""
+        """Make a service's remote functions callable as ``service.function``.
+
+        Raises ``TypeError`` if the object is not a service and ``ValueError`` for a taken name.
+        """
         name, functions = functions_of(service)
         if name in self._runtimes:
             raise ValueError(f"service {name!r} is registered twice at {self._env.name}")
@@ -153,7 +156,10 @@ class Dispatcher:
                 self.at_once[function.name.encode()] = function
 
     def start(self, job: Job) -> None:
-        """Run a job, or queue it if its service is at the concurrency limit. A job that cannot run fails at once."""
+        """Run an incoming request, or queue it at its service's concurrency limit.
+
+        It fails at once if it cannot run.
+        """
         target = self._routes.get(job.frame.route)
         if target is None:
             self.fail(job, self._unknown(job.frame.route))
@@ -189,7 +195,10 @@ class Dispatcher:
             finished.set()
 
     def _may_refuse(self, runtime: ServiceRuntime, job: Job) -> bool:
-        """Return whether a stopping node may reject a job. Its own requests are part of work it has accepted."""
+        """Return whether a stopping node may reject an incoming request.
+
+        It must serve requests from itself, which are part of work it has accepted, and those to the ``admin`` service.
+        """
         return runtime.name != SERVED_TO_THE_END and job.origin.name != self._env.name
 
     def _unknown(self, route: bytes) -> GoStoreError:
@@ -238,7 +247,7 @@ class Dispatcher:
             self._leave(job)
 
     def _run_at_once(self, job: Job) -> None:
-        """Run a synchronous handler without a task, in the event loop iteration in which its frame arrived."""
+        """Run a synchronous handler without a task, in the event loop iteration in which its message arrived."""
         call = self._enter(job)
         if call is None:
             return
@@ -256,7 +265,7 @@ class Dispatcher:
     def run_cast(self, function: Function, frame: Frame, call: Call) -> None:
         """Run the synchronous handler of a one-way message. Call it in a new ``contextvars`` context.
 
-        A :class:`Job` is created only if the handler fails.
+        A request record (:class:`Job`) is created only if the handler fails.
         """
         current_call.set(call)
         try:
@@ -269,7 +278,10 @@ class Dispatcher:
             call.finished = True
 
     def _enter(self, job: Job) -> Call | None:
-        """Create the handler's :class:`Call` and make it current. If the deadline has passed, fail and return None."""
+        """Create and return an RPC handler's context (:class:`Call`), and make it the current one.
+
+        If the request's deadline has passed, fail the request and return None.
+        """
         if self._loop.time() >= job.deadline_s:
             self.fail(job, Unavailable(f"{job.function.name}: its deadline passed before it could start"))
             return None
@@ -291,7 +303,10 @@ class Dispatcher:
             self._note_finished(self._finished)
 
     def _failed(self, job: Job, error: Exception) -> Answer | None:
-        """Convert a handler's exception to an error reply. For a :class:`Redirect`, forward and return None."""
+        """Return the error reply for a handler's exception.
+
+        For a :class:`Redirect`, forward the request and return None.
+        """
         if isinstance(error, Redirect):
             self._redirect(job, error.to)
             return None
@@ -308,7 +323,7 @@ class Dispatcher:
         """Log an unexpected exception from a remote function.
 
         Only the 1st, 2nd, 4th, 8th... failure is also published as an event, so that a function that always fails does
-        not flood the journal.
+        not flood the event log.
         """
         self._env.log.error("%s failed", function, exc_info=error)
         count = self._failures[function] = self._failures.get(function, 0) + 1
@@ -336,5 +351,5 @@ class Dispatcher:
         return error_answer(error)
 
     def fail(self, job: Job, error: GoStoreError) -> None:
-        """Send ``error`` as the job's reply. For a cast, only count and log it."""
+        """Send ``error`` as the reply to an incoming request. For a one-way message, only count and log it."""
         self._finish(job, self._error(job, error))

@@ -81,8 +81,8 @@ class Endpoint:
 
     ``incarnation`` is at least 1 and must increase with every start under the same name. ``advertise`` is the host at
     which others reach this endpoint; it defaults to the listening host. A ``client`` endpoint receives replies on the
-    connections that it opens, because a firewall may block connections to it. ``epoch`` is the epoch of this node's
-    membership view. It is sent with every request, and the cluster service keeps it up to date.
+    connections that it opens, because a firewall may block connections to it. ``epoch`` is the version number of this
+    node's view of the membership. It is sent with every request, and the cluster service keeps it up to date.
     """
 
     def __init__(
@@ -239,7 +239,7 @@ class Endpoint:
         raise AssertionError("the list of addresses is never empty")
 
     def _open_local(self, identity: Identity) -> None:
-        """Set up the loopback peer for calls to this endpoint itself, with a session that never needs a hello."""
+        """Set up calls from this RPC endpoint to itself, with a session that never needs a handshake."""
         me, callee = self._directory.me, self._answers.callee
         number = callee.hello(self.name, self.incarnation)
         me.address = self.address
@@ -268,7 +268,10 @@ class Endpoint:
         await self._dispatcher.finish()
 
     async def stop(self) -> None:
-        """Close all sockets and fail pending calls with ``Unavailable``. The ``Env`` cancels running handlers."""
+        """Close all sockets and fail pending calls with ``Unavailable``.
+
+        The node's task owner cancels running handlers.
+        """
         if self._closed or self._datagrams is None:
             return
         self._closed = True
@@ -297,7 +300,7 @@ class Endpoint:
         self._dispatcher.register(service)
 
     def forget(self, name: str) -> None:
-        """Forget a member that has left. Calls to it fail as ``Forgotten``, or as ``Unreachable`` if never sent."""
+        """Forget a node that left the cluster. Calls to it fail as ``Forgotten``, or ``Unreachable`` if never sent."""
         peer = self._directory.forget(name)
         if peer is not None:
             for call in tuple(peer.conversation.calls.values()):
@@ -333,7 +336,7 @@ class Endpoint:
         patience_s: float | None = None,
         repeatable: bool = False,
     ) -> Reply:
-        """Call a remote function on ``to`` and return its reply. It runs at most once per incarnation of the callee.
+        """Call a remote function on ``to`` and return its reply. It runs at most once per start of the callee.
 
         ``timeout_s`` defaults to the time left for the request being handled, or else to the configured timeout.
         ``attempts`` limits how often the request is sent. With ``patience_s``, the call fails with ``Timeout`` if the
@@ -471,7 +474,10 @@ class Endpoint:
             raise BadRequest(f"{service}.{function}: an argument cannot be sent: {error}") from None
 
     async def _writable(self, peer: Peer, deadline_s: float) -> None:
-        """Apply backpressure: wait while the peer's stream is congested. Raises ``Timeout`` at ``deadline_s``."""
+        """Apply backpressure: wait while the peer's TCP connection is congested.
+
+        Raises ``Timeout`` at ``deadline_s``.
+        """
         if peer.stream is not None and peer.stream.congested:
             try:
                 async with asyncio.timeout_at(deadline_s):
@@ -480,7 +486,7 @@ class Endpoint:
                 raise Timeout(f"{peer.name} takes no more data; the request was not sent", definite=True) from None
 
     async def _contact(self, address: Address, deadline_s: float) -> str:
-        """Send a hello to ``address`` and return the name of the endpoint there. Uses TCP if the UDP port is 0."""
+        """Handshake with ``address`` and return the name of the RPC endpoint there. Uses TCP if the UDP port is 0."""
         if address == self.address:
             return self.name
         call = self._requests.start(Peer("", address), Frame(HELLO), deadline_s, None)
@@ -531,7 +537,7 @@ class Endpoint:
     # Receiving
 
     def _on_reborn(self, peer: Peer) -> None:
-        """Handle a peer's new incarnation: fail the calls that were sent to the previous one."""
+        """Handle a peer's restart: fail the calls that were sent to its previous process."""
         if peer.conversation.incarnation:  # otherwise this is the first contact
             self._outbox.discard(peer)
         self._requests.lose(self._requests.caller.met(peer.conversation, peer.incarnation), peer)

@@ -1,9 +1,9 @@
 """Fault injection in the transport: loss, delay, duplication, reordering and partitions, per peer and direction.
 
-Faults act on frames, between the call layer and the packet layer: after the replay window on receipt, and before a
-packet gets its counter on sending. An injected duplicate therefore reaches the call layer's duplicate detection. Faults
-need no privileges and work in both real and simulated clusters. Losing a frame on a stream closes the connection,
-because TCP either delivers everything or breaks.
+Faults act on frames (single RPC messages), between the call layer and the packet layer: after the replay window on
+receipt, and before a packet gets its counter on sending. An injected duplicate therefore reaches the call layer's
+duplicate detection. Faults need no privileges and work in both real and simulated clusters. Losing a frame on a stream
+closes the connection, because TCP either delivers everything or breaks.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ class SHA256:
 
 
 class InvalidTag(Exception):
-    """Raised if a packet was sealed with another key or has been modified."""
+    """Raised if a packet was authenticated with another key or has been modified."""
 
 
 class HKDF:
@@ -38,7 +38,7 @@ class HKDF:
 
 
 class Cipher:
-    """Computes a packet's tag incrementally, part by part, without encrypting it."""
+    """Computes a packet's authentication tag incrementally, part by part, without encrypting it."""
 
     tag: bytes
 
@@ -58,7 +58,7 @@ class Cipher:
 
 
 class AESGCM:
-    """Appends and verifies the tag of a whole packet, without encrypting it."""
+    """Appends and verifies the authentication tag of a whole packet, without encrypting it."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key

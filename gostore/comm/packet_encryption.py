@@ -1,4 +1,4 @@
-"""Packets: authenticated encryption of the frames for one peer, with replay protection.
+"""Packets: authenticated encryption of the RPC messages (frames) for one peer, with replay protection.
 
 Theory of operation
 -------------------
@@ -81,10 +81,10 @@ SCRATCH_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class Codec:
-    """Encrypts and decrypts the packets of one endpoint.
+    """Encrypts and decrypts the packets of one RPC endpoint.
 
-    ``salt`` must differ between any two starts with the same secret. Packets sealed with ``former_secret`` are also
-    accepted.
+    ``salt`` must differ between any two starts with the same secret. Packets encrypted with ``former_secret``, the
+    cluster's previous secret, are also accepted.
     """
 
     def __init__(
@@ -122,7 +122,7 @@ class Codec:
         link: int = 0,
         dialect: int = 0,
     ) -> list[bytes | memoryview]:
-        """Encrypt encoded frames into a packet, and return it as buffers to be sent in order.
+        """Encrypt encoded RPC messages into a packet, and return it as buffers to be sent in order.
 
         ``link`` (the sender's number for the peer) and ``counter`` form the nonce, so no two packets may share both.
         """
@@ -137,7 +137,7 @@ class Codec:
         return [head, self._keys[dialect].encrypt(nonce, b"".join(plain), None)]
 
     def enclose(self, frame: Frame) -> Sized:
-        """Encode a frame, including its data, for a later datagram. Later changes to the frame do not affect it."""
+        """Serialize an RPC message with its data for a later datagram, so that changes to it no longer take effect."""
         encoded = frame.encode()
         return encoded + frame.data if frame.data else encoded
 
@@ -152,7 +152,7 @@ class Codec:
         link: int = 0,
         dialect: int = 0,
     ) -> bytes:
-        """Encrypt frames from :meth:`enclose` into one datagram. Like :meth:`seal`, but returns a single buffer."""
+        """Encrypt RPC messages serialized by :meth:`enclose`, and return them as one datagram in a single buffer."""
         return b"".join(self.seal(sender, receiver, incarnation, session, counter, frames, link=link, dialect=dialect))
 
     def open(self, packet: bytes | memoryview) -> Packet:
@@ -170,7 +170,7 @@ class Codec:
         return self._parse(plain, nonce, dialect)
 
     def _decrypt(self, key: Any, nonce: bytes | memoryview, sealed: bytes | memoryview) -> bytes | memoryview:
-        """Return the plaintext, which is valid only until the next packet is sealed or opened."""
+        """Decrypt a packet and return the plaintext, which is valid only until this codec processes another packet."""
         if len(sealed) < LARGE_BYTES:
             small: bytes = key.decrypt(nonce, sealed, None)
             return small
@@ -184,7 +184,7 @@ class Codec:
         return plain
 
     def _open_first(self, head: bytes, packet: bytes | memoryview) -> Packet:
-        """Open the first packet from a sender: derive its key, and cache the key if the packet is authentic."""
+        """Decrypt and return a sender's first packet: derive its key, and cache the key if the packet is authentic."""
         if len(packet) < _PACKET_SIZE_BYTES_MIN:
             raise ProtocolError("truncated")
         if head[0] != VERSION:
@@ -243,7 +243,7 @@ def _derive(head: bytes, secret: bytes) -> bytes:
 
 
 def make_salt(random_bytes: bytes, name: str, incarnation: int) -> bytes:
-    """Return the salt for one start of an endpoint. It is unique even if the random bytes repeat."""
+    """Return the key-derivation salt for one start of an RPC endpoint. It is unique even if the random bytes repeat."""
     return blake2b(b"%d %s" % (incarnation, name.encode()), key=random_bytes, digest_size=_SALT_SIZE_BYTES).digest()
 
 

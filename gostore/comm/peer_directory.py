@@ -1,4 +1,4 @@
-"""An endpoint's directory of peers: the address and current incarnation for each name."""
+"""An RPC endpoint's directory of peers: each name's address and incarnation (which grows on restart)."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ class Resolver(Protocol):
 
 
 class Directory:
-    """Tracks an endpoint's peers, learning their addresses from incoming packets and from the resolver.
+    """Tracks an RPC endpoint's peers, learning their addresses from incoming packets and from a name resolver.
 
-    The more recent of the two sources wins. ``reborn(peer)`` is called when a peer appears with a newer incarnation,
-    and ``dismissed(peer)`` when its record is evicted or forgotten.
+    The more recent of the two sources wins. ``reborn(peer)`` is called when a peer has restarted, and
+    ``dismissed(peer)`` when its record is evicted or forgotten.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class Directory:
         return self.me if name == self.name else self._peers.by_name.get(name)
 
     def find(self, name: str) -> Peer:
-        """Return the peer called ``name``, looking it up with the resolver if it is new.
+        """Return the peer called ``name``, looking up its address with the name resolver if it is new.
 
         Raises :class:`Unreachable` if neither the resolver nor any packet has supplied the name, and
         :class:`Unavailable` if the peer table is full.
@@ -68,9 +68,9 @@ class Directory:
         return peer
 
     def meet(self, who: Identity) -> Peer | None:
-        """Return the record of a packet's sender, creating it or advancing its incarnation as needed.
+        """Return the record of a packet's sender, creating it or noting the sender's restart as needed.
 
-        Return None if ``who`` is an old incarnation or the peer table is full.
+        Return None if ``who`` is from before the sender's latest restart, or the peer table is full.
         """
         if who.name == self.name:
             return self.me
@@ -104,7 +104,7 @@ class Directory:
             peer.address = address
 
     def address_of(self, peer: Peer) -> Address | None:
-        """Return the address at which to reach ``peer``, adopting the resolver's address if that has changed."""
+        """Return the address at which to reach ``peer``, adopting the name resolver's address if that has changed."""
         resolved = self._resolver.address(peer.name) if peer.name else None
         if resolved is not peer.resolved and resolved is not None:
             # Adopt the resolver's address only if it changed: it may lag behind a move that a packet has shown.

@@ -1,4 +1,4 @@
-"""An endpoint's per-peer state, and the bounded table of peers."""
+"""An RPC endpoint's per-peer state, and the bounded table of peers."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class WaitingCasts:
         return len(self._frames)
 
     def add(self, frame: Frame, now_s: float) -> list[Frame]:
-        """Queue a cast, and return the older casts that were dropped to make room."""
+        """Queue a one-way message, and return the older ones that were dropped to make room."""
         self._frames.append((now_s, frame))
         self._size_bytes += frame.size_bytes
         dropped = []
@@ -46,7 +46,7 @@ class WaitingCasts:
         return dropped
 
     def expired(self, now_s: float) -> list[Frame]:
-        """Remove and return the casts that have waited longer than ``CASTS_WAITING_S_MAX``."""
+        """Remove and return the one-way messages whose wait for a handshake exceeds ``CASTS_WAITING_S_MAX``."""
         late = []
         while self._frames and now_s - self._frames[0][0] > CASTS_WAITING_S_MAX:
             late.append(self._pop())
@@ -62,7 +62,7 @@ class WaitingCasts:
 
 
 class Peer:
-    """An endpoint's state for one named peer: address, sessions, stream, packet counters and replay windows.
+    """An RPC endpoint's state for one peer: address, sessions, TCP connection, packet counters and replay windows.
 
     ``incarnation`` is the highest one seen, or 0. ``dialect`` is the newest secret that the peer has used in this
     incarnation, or None. ``link`` is the number assigned to the peer with its first packet, or 0.
@@ -116,7 +116,7 @@ class Peer:
         self._greeted: dict[tuple[int, int], int] = {}  # (link, stream bit) -> the last counter
 
     def next_datagram(self) -> int:
-        """Increment and return the packet counter for datagrams."""
+        """Increment and return the counter that numbers the UDP packets sent to this peer."""
         self._datagrams = counter = self._datagrams + 1
         return counter
 
@@ -126,16 +126,19 @@ class Peer:
         return self._on_streams | STREAM_BIT
 
     def overhead(self, sender: Identity) -> int:
-        """Return the bytes that a packet from ``sender`` to this peer needs in addition to its frames."""
+        """Return the bytes that a packet from ``sender`` to this peer needs in addition to its RPC messages."""
         return PACKET_HEADER_SIZE_BYTES + len(self.encoded) + len(sender.encoded) + TAG_SIZE_BYTES
 
     @property
     def counters(self) -> tuple[int, int]:
-        """The last packet counters used, as (datagrams, streams)."""
+        """The numbers of the last packets sent to this peer, as (UDP, TCP)."""
         return self._datagrams, self._on_streams
 
     def accept(self, counter: int) -> bool:
-        """Record a packet counter in the replay window. Return False if the packet is a replay or too old."""
+        """Record a received packet's number in the anti-replay window.
+
+        Return False if the packet is a replay or too old.
+        """
         if counter >= STREAM_BIT:
             return self._windows[1].accept(counter ^ STREAM_BIT)
         return self._windows[0].accept(counter)
@@ -160,7 +163,7 @@ class Peer:
         return True
 
     def reborn(self, incarnation: int) -> None:
-        """Reset the session and the replay windows, because the peer has restarted with a new incarnation."""
+        """Reset a peer's duplicate-detection state and anti-replay windows, because the peer has restarted."""
         self.incarnation = incarnation
         self.session = None
         self.dialect = None

@@ -1,4 +1,4 @@
-"""The receive path of an endpoint: packets -> sender and incarnation -> replay window -> injected faults -> frames."""
+"""An RPC endpoint's receive path: decrypt packets, drop stale and replayed ones, inject faults, deliver messages."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ from gostore.env import Env
 
 
 class Receiver:
-    """Decrypts and filters incoming packets from the UDP socket and from TCP connections, and delivers their frames.
+    """Decrypts and filters incoming packets from the UDP socket and from TCP connections, and delivers their messages.
 
-    ``deliver(peer, packet, frame, stream)`` is called for each frame that is new and addressed to this endpoint.
-    Everything else is dropped and counted by reason.
+    ``deliver(peer, packet, frame, stream)`` is called for each frame (RPC message) that is new and addressed to this
+    endpoint. Everything else is dropped and counted by reason.
     """
 
     def __init__(
@@ -176,7 +176,7 @@ class Receiver:
             inbound.refuse(reason)
 
     def _answer_on(self, inbound: InboundConnection, peer: Peer, *, only: bool) -> None:
-        """Send to ``peer`` over the connection that it opened, as its hello requested."""
+        """Send to ``peer`` over the TCP connection that it opened, as it requested in its session handshake."""
 
         def closed(stream: Stream) -> None:
             if peer.stream is stream:
@@ -194,7 +194,7 @@ class Receiver:
             previous.abort()
 
     def _objection(self, peer: Peer | None, packet: Packet) -> str:
-        """Return the reason for dropping this packet, or an empty string if it is accepted."""
+        """Return the reason for dropping a received packet, such as "replayed", or "" if it is accepted."""
         me = self._directory.me
         if peer is not None and peer is not me and packet.receiver == me.encoded:
             return "" if peer.accept(packet.counter) else "replayed"

@@ -1,4 +1,4 @@
-"""The send path of an endpoint: frames -> injected faults -> packets -> datagrams and streams.
+"""The send path of an RPC endpoint: messages (frames) -> injected faults -> packets -> UDP and TCP.
 
 Frames sent to one peer in the same event loop iteration share packets. A frame too large for a datagram goes over the
 peer's TCP stream, which is connected on first use and reconnected after a failure.
@@ -36,10 +36,10 @@ LOOPBACK: Final = ("127.0.0.1", "localhost", "::1")
 
 
 class Outbox:
-    """Batches, encrypts and sends the frames of one endpoint.
+    """Batches, encrypts and sends the messages (frames) of one RPC endpoint.
 
     ``resolve`` returns a peer's address, and ``local`` receives frames addressed to the endpoint itself.
-    ``opened(peer, stream)`` is called for each new stream, when only its preamble has been sent.
+    ``opened(peer, stream)`` is called for each new TCP connection, when only its preamble has been sent.
     """
 
     def __init__(
@@ -107,7 +107,7 @@ class Outbox:
             self._env.events.publish("drop", cause=cause, peer=peer, reason=reason, bytes=size_bytes)
 
     def send(self, peer: Peer, frame: Frame, *, stream: bool = False, now: bool = False) -> int:
-        """Send a frame at the end of this event loop iteration. Return the id of the TCP stream used, or 0 if none.
+        """Send an RPC message (frame) at the end of this loop iteration. Return the id of the TCP stream used, or 0.
 
         ``stream`` forces even a small frame onto the stream, so that it stays behind earlier frames there. ``now``
         sends the frame immediately.
@@ -164,7 +164,7 @@ class Outbox:
         peer.target = (address.host, address.udp_port) if address is not None and _is_ip(address.host) else None
 
     def _id_of(self, frame: Frame) -> EventId:
-        """Return the event id of this frame's latest ``send`` event."""
+        """Return the id of the event that recorded the latest sending of this RPC message."""
         return (self._env.name, -frame.cause)
 
     def _publish(self, peer: Peer, frame: Frame, transport: str) -> None:
@@ -207,7 +207,7 @@ class Outbox:
         return 0
 
     def discard(self, peer: Peer) -> None:
-        """Drop everything queued for a restarted or forgotten peer, so that it cannot arrive in another session."""
+        """Drop everything queued for a restarted or forgotten peer, so that it cannot arrive in a later RPC session."""
         peer.outbox.clear()
         if peer.stream is not None:
             peer.stream.abort()
@@ -223,7 +223,7 @@ class Outbox:
         return 0
 
     def flush(self) -> None:
-        """Send the batched frames now, instead of at the end of this event loop iteration."""
+        """Send the batched RPC messages now, instead of at the end of this event loop iteration."""
         if self._flushing is not None:
             self._flushing.cancel()
             self._flush()
@@ -278,7 +278,7 @@ class Outbox:
         return peer.link
 
     def _seal(self, peer: Peer, parts: list[bytes | memoryview]) -> list[bytes | memoryview]:
-        """Encrypt ``parts`` as the next packet of the peer's stream."""
+        """Encrypt ``parts`` as the next packet on the TCP connection to the peer, and return the buffers to send."""
         return self._codec.seal(
             self.identity, peer.encoded, peer.incarnation, peer.conversation.session, peer.next_on_stream(), parts,
             link=peer.link or self._link(peer), dialect=peer.dialect or 0,
@@ -297,7 +297,7 @@ class Outbox:
         return stream.serial
 
     def connect(self, peer: Peer) -> None:
-        """Open the peer's stream if it is not open, even though there is nothing to send yet."""
+        """Open the TCP connection to the peer if it is not open, even though there is nothing to send yet."""
         if not self.closed and not self.paused:
             self._stream(peer)
 

@@ -1,4 +1,4 @@
-"""The server side of an endpoint: runs or deduplicates incoming requests, redirects them, and resends replies.
+"""The server side of an RPC endpoint: runs or deduplicates incoming requests, redirects them, and resends replies.
 
 It performs the effects that :class:`gostore.comm.calls.Callee` decides.
 """
@@ -42,7 +42,7 @@ Nodes use them to find out which of the two clusters was created by mistake.
 
 
 class _RedirectedRequest:
-    """The reply cache's entry for a redirected request. It holds the call that forwarded the request."""
+    """The reply cache's entry for a request that was redirected to another node. It holds the forwarding call."""
 
     __slots__ = ("call",)
 
@@ -51,7 +51,7 @@ class _RedirectedRequest:
 
 
 class RpcServer:
-    """Handles the hellos, requests and casts that arrive at one incarnation of an endpoint, and sends the replies."""
+    """Handles the handshakes, requests and one-way messages that arrive at an RPC endpoint, and sends the replies."""
 
     def __init__(
         self,
@@ -100,7 +100,10 @@ class RpcServer:
             copy_context().run(self._dispatcher.run_cast, function, frame, call)
 
     def on_request(self, peer: Peer, packet: Packet, frame: Frame, cause: EventId | None) -> None:
-        """Run a new request, or respond to a duplicate. Raises :class:`ProtocolError` if its origin is malformed."""
+        """Run a new RPC request, or respond to a duplicate.
+
+        Raises :class:`ProtocolError` if the field that names the original caller of a redirected request is malformed.
+        """
         session = peer.session
         if session is None or packet.incarnation != self._incarnation:
             self._refuse(peer, packet, frame)
@@ -136,7 +139,7 @@ class RpcServer:
         return mine != theirs and bool(mine and theirs)
 
     def _is_foreign(self, peer: Peer, frame: Frame) -> bool:
-        """Return whether a frame must be rejected because it comes from a different cluster with the same name.
+        """Return whether an RPC message must be rejected because it comes from another cluster with the same name.
 
         The ``admin`` service and the functions in ``BETWEEN_CLUSTERS`` are exempt.
         """
@@ -178,7 +181,7 @@ class RpcServer:
                 self._requests.end(answer.call)
 
     async def _room(self, job: Job) -> None:
-        """Apply backpressure: wait until the stream to the caller is not congested, or until the job's deadline."""
+        """Apply backpressure: wait until the TCP connection to the caller is uncongested or the request expires."""
         peer = self._directory.get(job.origin.name)
         if peer is not None and peer.stream is not None and peer.stream.congested:
             try:
@@ -204,7 +207,10 @@ class RpcServer:
         answer.resends = 0
 
     def _send_to(self, origin: Origin, frame: Frame) -> int:
-        """Send a frame to the caller, unless it has restarted since. Return the id of the TCP stream used, or 0."""
+        """Send a message to an RPC's caller, unless it has restarted since.
+
+        Return the id of the TCP stream used, or 0.
+        """
         peer = self._directory.get(origin.name)
         if peer is None or peer.incarnation != origin.incarnation:
             peer = self._directory.meet(Identity(origin.name, origin.incarnation, origin.address))

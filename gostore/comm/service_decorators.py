@@ -61,8 +61,8 @@ class Call:
     """The context of the request that a handler is serving.
 
     ``source`` and ``source_address`` identify the original caller, not a redirecting node. ``data`` holds the raw bytes
-    sent with the arguments. ``deadline_s`` is the loop time at which the caller stops waiting. ``epoch`` is the epoch
-    of the caller's membership view, or 0 if it has none.
+    sent with the arguments. ``deadline_s`` is the loop time at which the caller stops waiting. ``epoch`` is the version
+    number of the caller's view of the membership, or 0 if it has none.
     """
 
     __slots__ = ("data", "deadline_s", "endpoint", "epoch", "finished", "source", "source_address")
@@ -79,7 +79,7 @@ class Call:
         self.finished = False
 
     def redirect(self, to: str) -> NoReturn:
-        """Forward the request to the member ``to``, which replies directly to the original caller.
+        """Forward the request to the node ``to``, which replies directly to the original caller.
 
         A handler that needs the reply itself awaits ``call.endpoint.call(to, ...)`` instead.
         """
@@ -115,7 +115,10 @@ class Function:
         self._fitting: set[tuple[type, ...] | None] = set()
 
     def arguments(self, body: bytes) -> list[Any]:
-        """Deserialize and return the arguments in a frame's body. Raises :class:`BadRequest` if they are invalid."""
+        """Deserialize and return the arguments in an RPC request's body.
+
+        Raises :class:`BadRequest` if they are invalid.
+        """
         try:
             values: list[Any] = unpack(body)
         except ProtocolError:
@@ -152,8 +155,9 @@ def remote(function: F) -> F:
     """Make a service's method ``f(self, call, ...)`` callable by peers.
 
     The method must be a coroutine function, or a synchronous function that returns None. The latter suits frequent
-    casts, because it runs at once without a task. Every parameter needs an annotation: int, float, str, bytes, bool,
-    list, dict (elements are not checked), Any, or a union of these and None. Raises ``TypeError`` otherwise.
+    one-way messages, because it runs at once without a task. Every parameter needs an annotation: int, float, str,
+    bytes, bool, list, dict (elements are not checked), Any, or a union of these and None. Raises ``TypeError``
+    otherwise.
     """
     name = getattr(function, "__name__", repr(function))
     if name.startswith("_") or not name.isascii():

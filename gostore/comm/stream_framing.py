@@ -28,7 +28,7 @@ _here = threading.local()
 
 
 class Buffers:
-    """A pool of read buffers for the connections of one endpoint. Use it only on the endpoint's event loop."""
+    """A pool of read buffers for the connections of one RPC endpoint. Use it only on the endpoint's event loop."""
 
     __slots__ = ("_kept",)
 
@@ -37,7 +37,7 @@ class Buffers:
 
     @property
     def common(self) -> memoryview:
-        """The shared read buffer. It is per thread, not per endpoint, because a simulation runs many endpoints."""
+        """The read buffer that all TCP connections of a thread share, also across a simulation's many endpoints."""
         buffer: memoryview | None = getattr(_here, "common", None)
         if buffer is None:
             buffer = _here.common = memoryview(bytearray(COMMON_SIZE_BYTES))

@@ -1,4 +1,4 @@
-"""The wire format of frames and of the parts of a packet: serialization only, with no I/O.
+"""The wire format of RPC messages (frames) and of the parts of a packet: serialization only, with no I/O.
 
 A *frame* is one message: a fixed-size header, the route (``service.function``), the origin (the original caller of a
 redirected request), a msgpack body and raw data. A packet (:mod:`gostore.comm.packet_encryption`) carries any number of
@@ -84,7 +84,7 @@ def unpack(body: bytes | memoryview) -> Any:
 
 
 class Identity:
-    """The sender of a packet: its name, its incarnation and the address for replies."""
+    """The sender of a packet: its name, its incarnation (which grows on restart) and the address for replies."""
 
     __slots__ = ("address", "encoded", "incarnation", "name")
 
@@ -100,7 +100,7 @@ class Identity:
 
     @classmethod
     def parse(cls, encoded: bytes) -> Identity:
-        """Deserialize an identity from its ``encoded`` form. Raises :class:`ProtocolError` if it is malformed."""
+        """Deserialize a sender's name, incarnation and address. Raises :class:`ProtocolError` if it is malformed."""
         try:
             incarnation, tcp_port, udp_port, length = _IDENTITY.unpack_from(encoded)
             name = encoded[_IDENTITY.size : _IDENTITY.size + length]
@@ -143,7 +143,7 @@ class Origin:
 
 
 class Frame:
-    """One RPC message, such as a request, reply, cast or hello.
+    """One RPC message, such as a request, a reply, a one-way message (cast) or a session handshake (hello).
 
     * ``id``: the request id; in a reply, the id of the request that it answers.
     * ``acknowledged``: the sender awaits no reply to requests below this id. In ``HELLO_ACK`` and ``REFUSED`` frames,
@@ -210,7 +210,7 @@ class Frame:
         return self.size_bytes
 
     def copy(self) -> Frame:
-        """Return a shallow copy of the frame."""
+        """Return a shallow copy of this RPC message."""
         new = Frame.__new__(Frame)
         new.kind, new.id, new.flags, new.hops = self.kind, self.id, self.flags, self.hops
         new.route, new.origin, new.body, new.data = self.route, self.origin, self.body, self.data
@@ -219,7 +219,7 @@ class Frame:
         return new
 
     def encode(self) -> bytes:
-        """Serialize the frame without its data. The data follows unchanged, so that large blocks are not copied."""
+        """Serialize the RPC message without its raw data, which follows it so that large blocks are not copied."""
         return (
             _FRAME.pack(
                 self.kind,
@@ -243,7 +243,7 @@ class Frame:
 
 
 def parse_frames(buffer: bytes | memoryview, start: int, end: int) -> list[Frame]:
-    """Parse the frames that exactly fill ``buffer[start:end]``. Raises :class:`ProtocolError` (malformed)."""
+    """Parse the RPC messages that exactly fill ``buffer[start:end]``. Raises :class:`ProtocolError` if malformed."""
     frames = []
     unpack_from, header_size = _FRAME.unpack_from, _FRAME.size
     while start < end:
@@ -322,7 +322,10 @@ def refusal(reason: str) -> bytes:
 
 
 def read_refusal(data: bytes) -> str:
-    """Return the refusal reason in a connection's first bytes: ``http`` for a web server, empty if there is none."""
+    """Return why a peer refused this connection, from the first bytes that it sent.
+
+    Return ``http`` if the peer is a web server, and an empty string if the bytes hold no known refusal.
+    """
     if data.startswith(b"HTTP/"):
         return "http"
     reason = data[len(_REFUSAL) :].partition(b"\n")[0].decode(errors="replace") if data.startswith(_REFUSAL) else ""
@@ -330,5 +333,5 @@ def read_refusal(data: bytes) -> str:
 
 
 def length_prefix(size_bytes: int) -> bytes:
-    """Return the 4-byte length that precedes a packet of ``size_bytes`` on a stream."""
+    """Return the 4-byte length that precedes a packet of ``size_bytes`` on a TCP connection."""
     return _LENGTH.pack(size_bytes)

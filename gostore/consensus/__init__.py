@@ -1,4 +1,4 @@
-"""Raft consensus: one pure core for each group of a node, and a driver that performs the cores' I/O.
+"""Raft consensus: an I/O-free state machine (a *core*) per Raft group of a node, and a driver that does their I/O.
 
 A minimal driver for a single group, without batching across groups::
 

@@ -69,11 +69,11 @@ class Configuration:
 
     @property
     def members(self) -> tuple[str, ...]:
-        """All members without duplicates: voters, then outgoing voters, then learners."""
+        """All members of the Raft group without duplicates: voters, then outgoing voters, then learners."""
         return tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners)))
 
     def is_voter(self, name: str) -> bool:
-        """Return whether ``name`` is a voter in the new or the outgoing set."""
+        """Return whether ``name`` is a voter of the Raft group, in the new set or in the one that it is replacing."""
         return name in self.voters or name in self.outgoing
 
     def reached(self, numbers: Mapping[str, int]) -> int:
@@ -85,16 +85,18 @@ class Configuration:
         return min(number, _majority(self.outgoing, numbers)) if self.outgoing else number
 
     def won(self, votes: Mapping[str, bool]) -> bool:
-        """Return whether a quorum has granted its vote."""
+        """Return whether the voters that granted a candidate their vote form a quorum."""
         return self.reached({name: 1 for name, vote in votes.items() if vote}) == 1
 
     def lost(self, votes: Mapping[str, bool]) -> bool:
-        """Return whether so many voters have refused that a quorum is no longer possible."""
+        """Return whether so many voters have refused a candidate that it can no longer reach a quorum."""
         possible = {name: int(votes.get(name, True)) for name in self.members}
         return self.reached(possible) == 0
 
     def begin(self, voters: tuple[str, ...], learners: tuple[str, ...]) -> Configuration:
-        """Return the configuration that starts a change to these members. It is joint unless the voters stay the same.
+        """Return the Raft configuration that starts a change to these members.
+
+        It is joint (decisions need a majority of the old and of the new voters) unless the voters stay the same.
 
         Raises ``ValueError`` if the members do not form a valid configuration.
         """
@@ -103,7 +105,7 @@ class Configuration:
         return Configuration(voters, learners, self.voters)
 
     def end(self) -> Configuration:
-        """Return the configuration that completes a joint change: the same members without ``outgoing``."""
+        """Return the Raft configuration that completes a joint-consensus change: this one without the old voters."""
         return Configuration(self.voters, self.learners)
 
     def __str__(self) -> str:

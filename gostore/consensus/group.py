@@ -10,7 +10,8 @@
     await group.change(voters, learners, deadline_s)
     group.on_change = ...                             # a callback; see Group
 
-This module identifies members by node name, and the core by replica name; see :mod:`gostore.consensus.replica_names`.
+This module identifies members by node name, and the Raft algorithm (:class:`Raft`) by replica name; see
+:mod:`gostore.consensus.replica_names`.
 
 Deadlines are loop times. ``NotOwner`` is a definite error, and its ``details["owner"]`` is the leader or None.
 ``Unavailable`` is definite unless marked otherwise. ``Timeout`` is indefinite: the proposal may still be applied.
@@ -57,7 +58,7 @@ fewer unknown outcomes; a smaller one lets clients retry at another node sooner.
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """The log compaction policy: when a group writes a snapshot of its state and drops the older log entries.
+    """The log compaction policy: when a Raft group writes a snapshot of its state and drops the older log entries.
 
     Either condition triggers a compaction:
 
@@ -108,7 +109,7 @@ class StateMachine(Protocol):
 
 
 class Group:
-    """One node's replica of a Raft group: connects the Raft core with its on-disk log and its state machine.
+    """One node's replica of a Raft group: connects the Raft algorithm with its on-disk log and state machine.
 
     Create it with :meth:`Groups.open`. ``applied`` is the index of the last entry that the state machine executed.
     ``on_change`` is called when the role, term, leader or configuration changes, when this node starts serving as
@@ -157,7 +158,7 @@ class Group:
         )
 
     def ready(self, now_s: float) -> Ready | None:
-        """Return the Raft core's next batch of work (messages to send, entries to write or apply), or None.
+        """Return this Raft replica's next batch of work (messages to send, entries to write or apply), or None.
 
         See :meth:`Raft.ready`.
         """
@@ -168,7 +169,7 @@ class Group:
 
     @property
     def begun(self) -> bool:
-        """Whether this node has joined the group. It joins a new group through :meth:`begin`."""
+        """Whether this node has joined this Raft group. A new group is joined through :meth:`begin`."""
         return self.raft is not None
 
     @property
@@ -189,12 +190,12 @@ class Group:
 
     @property
     def serves(self) -> bool:
-        """Whether this node is the leader and has applied everything that earlier leaders may have acknowledged."""
+        """Whether this node leads the Raft group and has applied all that earlier leaders may have acknowledged."""
         return self.raft is not None and self.raft.role == LEADER and self._served == self.raft.term
 
     @property
     def configuration(self) -> Configuration:
-        """The latest configuration in this node's log, committed or not."""
+        """The latest membership of the Raft group in this node's log, committed or not."""
         if self.raft is None:
             return NOBODY
         configuration, version = self.raft.log.configuration, self._replicas.version
@@ -204,18 +205,18 @@ class Group:
 
     @property
     def is_member(self) -> bool:
-        """Whether this node's replica is in the configuration."""
+        """Whether this node's replica is a voter or a learner in the Raft group's latest configuration."""
         return self.raft is not None and self._replicas.me in self.raft.log.configuration.members
 
     @property
     def settled(self) -> bool:
-        """Whether the latest configuration is committed and applied, and no membership change is in progress."""
+        """Whether the Raft group's latest membership is committed and applied, and no change of it is in progress."""
         raft = self.raft
         return raft is not None and raft.log.configuration_index <= self.applied and not raft.log.configuration.joint
 
     @property
     def dismissed(self) -> bool:
-        """Whether this node has been removed from the group, as far as it knows.
+        """Whether this node has been removed from the Raft group, as far as it knows.
 
         A replica that is catching up sees old configurations from before it was added. These do not count as a removal.
         """
@@ -233,31 +234,34 @@ class Group:
         return self.journal.start if self.raft is None else self.raft.log.last
 
     def caught_up(self, name: str) -> bool:
-        """Return whether this node leads and the learner ``name`` lacks few enough log entries to become a voter."""
+        """Return whether this node is the Raft leader and the learner ``name`` is current enough to become a voter."""
         return self.raft is not None and self.raft.caught_up(self._replicas.at(name))
 
     def up_to_date(self, name: str) -> bool:
-        """Return whether ``name`` has all entries written while it was down. False if this node is not the leader."""
+        """Return whether the follower ``name`` has all Raft log entries written while it was down.
+
+        Return False if this node is not the leader.
+        """
         return self.raft is not None and self.raft.up_to_date(self._replicas.at(name))
 
     def returned(self, name: str) -> None:
-        """Handle the restart of the member ``name``: if this node is the leader, resend its missing entries at once."""
+        """Handle the restart of the node ``name``: if this node is the Raft leader, resend it the missing entries."""
         if self.raft is not None and self.raft.role == LEADER:
             self.raft.returned(self._replicas.at(name))
             self._groups.mark(self)
 
     @property
     def quiet(self) -> bool:
-        """Whether the group is quiescent: all replicas are up to date and no timer is running."""
+        """Whether the Raft group is quiescent: it is idle, all replicas are up to date and no timer is running."""
         return self.raft is not None and self.raft.asleep
 
     @property
     def snapshot_index(self) -> int:
-        """The index of the last entry that the latest snapshot covers."""
+        """The index of the last Raft log entry that the latest snapshot covers."""
         return self.journal.start.index
 
     def statistics(self) -> dict[str, Any]:
-        """Return :meth:`Raft.statistics` with node names, plus snapshot statistics, for display.
+        """Return this Raft replica's role, term, log indices, members (by node name) and snapshot data, for display.
 
         ``snapshot`` is the index of the latest snapshot, ``installed`` the number of snapshots received from a leader
         since startup, and ``size_bytes`` the approximate size of the state. A follower's ``sent_bytes`` is how much it
@@ -280,7 +284,7 @@ class Group:
         return [round(max(election_s - now_s, 0.0), 3), self._groups.tunables.election_timeout_s]
 
     def _with_node_names(self, core: dict[str, Any]) -> dict[str, Any]:
-        """Return the core's statistics with replica names replaced by node names."""
+        """Return the Raft statistics with each replica name (node plus data directory) replaced by its node name."""
         nodes = {key: list(dict.fromkeys(map(node_of, core[key]))) for key in ("voters", "learners", "outgoing")}
         # If a node has two replicas, the current one wins: as a learner, it comes later in the list.
         followers = {node_of(name): follower for name, follower in core["followers"].items()}
@@ -290,7 +294,7 @@ class Group:
     # requests
 
     def begin(self, founders: Sequence[str]) -> None:
-        """Join a new group whose initial replicas are ``founders``. Other nodes learn the members from a leader.
+        """Join a new Raft group whose initial replicas are ``founders``. Other nodes learn the members from a leader.
 
         All initial replicas must be given the same list. Does nothing if this node has already joined or has a log.
         """
@@ -366,8 +370,7 @@ class Group:
     async def read_barrier(self, deadline_s: float) -> None:
         """Wait until a read of this node's state machine is linearizable. This also works on a follower.
 
-        Calls made before the driver next collects the core's work share one read-index request. All errors are
-        definite.
+        Calls made in the same pass of the node's Raft driver share one read-index request. All errors are definite.
         """
         gathering = self._gathering
         if gathering is None:
@@ -399,8 +402,9 @@ class Group:
     def is_confirmed_by(self, node: str, testimony: bytes) -> bool:
         """Return whether the leader may serve a read forwarded by ``node`` without a :meth:`read_barrier`.
 
-        The attached read confirmation proves the same as a heartbeat reply: after the read began, that replica knew of
-        no newer term. This is enough if the replica and the leader together form a quorum.
+        The attached read confirmation (the forwarding Raft replica's current term) proves the same as a heartbeat
+        reply: after the read began, that replica knew of no newer term. This is enough if the replica and the leader
+        together form a quorum.
         """
         raft, replica = self.raft, self._replicas.at(node)
         return (
@@ -418,7 +422,7 @@ class Group:
         )
 
     async def change(self, voters: Sequence[str], learners: Sequence[str], deadline_s: float) -> None:
-        """Change the group's members and wait until the change is committed.
+        """Change the Raft group's members and wait until the change is committed.
 
         Raises the errors of :meth:`Raft.change`, and ``Timeout`` (indefinite) if the change is not committed in time or
         this node loses its leadership.
@@ -434,7 +438,10 @@ class Group:
             await self.wait_changed(deadline_s)
 
     async def wait_changed(self, deadline_s: float) -> None:
-        """Wait for the next call of ``on_change``. Raises ``Timeout`` at ``deadline_s``."""
+        """Wait for the Raft group's next change of status, such as a new leader.
+
+        Raises ``Timeout`` at ``deadline_s``.
+        """
         try:
             async with asyncio.timeout_at(deadline_s):
                 await self._changed.wait()
@@ -448,26 +455,26 @@ class Group:
         return node_of(successor)
 
     def campaign(self) -> bool:
-        """Start an election now. Return False if this node is already the leader or is not a voter."""
+        """Start a Raft election now. Return False if this node is already the leader or is not a voter."""
         if self.raft is None or not self.raft.campaign(self._now_s()):
             return False
         self._groups.mark(self)
         return True
 
     def wake(self, suspected: str) -> None:
-        """Prepare for an election if ``suspected``, a member that may have failed, is this group's leader."""
+        """Prepare for an election if ``suspected``, a member that may have failed, is this Raft group's leader."""
         if self.raft is not None and self.leader == suspected and self.raft.role == FOLLOWER:
             self.raft.wake(self._now_s(), leader_suspected=True)
             self._groups.mark(self)
 
     def leave_quiet(self) -> None:
-        """Leave the quiescent state, so that a follower checks its leader and a leader checks its quorum."""
+        """Restart an idle Raft replica's timers, so that a follower checks its leader and a leader its quorum."""
         if self.raft is not None and (self.raft.quiet or self.raft.role == LEADER):
             self.raft.wake(self._now_s())
             self._groups.mark(self)
 
     async def clear(self) -> None:
-        """Erase the log and the state after this node was removed from the group. The change is durable on return.
+        """Erase the log and the state after this node was removed from the Raft group. The change is durable on return.
 
         The term is kept and incremented, so that an old reply cannot be mistaken for a new one. The index and term of
         the last entry are kept as a tombstone (``tomb``). This node grants no votes until its log has reached the
@@ -497,11 +504,11 @@ class Group:
         return Snapshot(point, configuration, self._fragments())
 
     def _fragments(self) -> Iterator[bytes]:
-        """Return the current state of the state machine as size-bounded snapshot fragments."""
+        """Return the current state of the state machine as a snapshot, split into byte strings of bounded size."""
         return fragments(self.machine.snapshot(), self._groups.tunables.fragment_size_bytes_max)
 
     def _here(self) -> tuple[Point, Configuration]:
-        """Return the index and term of the last applied entry, and the group's configuration as of that entry."""
+        """Return the index and term of the last applied entry, and the Raft group's membership as of that entry."""
         assert self.raft is not None
         term = self.raft.log.term(self.applied)
         assert term is not None, f"entry {self.applied} is not in the log"
@@ -510,7 +517,7 @@ class Group:
     # called by the driver
 
     def receive(self, source: str, message: Message) -> None:
-        """Pass a message from the replica ``source`` to the core. Raises ``Corrupt`` as :meth:`Raft.receive` does.
+        """Pass a message from the replica ``source`` to this group's Raft instance, which may raise ``Corrupt``.
 
         The first initial replica starts an election as soon as it knows of the group, possibly before the others do.
         They buffer its vote request, because losing it would leave the new group without a leader for an election
@@ -534,7 +541,7 @@ class Group:
         return (last.term, last.index) < (tomb.term, tomb.index)
 
     def write(self, ready: Ready) -> None:
-        """Write the hard state, snapshot chunks, truncation and entries of ``ready`` to the journal, in this order."""
+        """Write a batch of Raft work to the on-disk log: term and vote, snapshot chunks, truncation, then entries."""
         journal = self.journal
         if ready.hard_state is not None:
             journal.write_hard(ready.hard_state)
@@ -562,7 +569,7 @@ class Group:
         )
 
     def apply(self, ready: Ready) -> None:
-        """Apply the committed entries of ``ready``, complete its reads, and then report any change of status."""
+        """Apply a Raft batch's committed entries, complete its reads, and report any change of role, term or leader."""
         changed = (
             ready.status is not None
             or (ready.chunks and ready.chunks[-1].done)
@@ -594,7 +601,10 @@ class Group:
             self._consider_compaction()
 
     def _applied_own(self, entry: LogEntry) -> bool:
-        """Handle an applied no-op or configuration entry. Return whether to run the ``on_change`` callback."""
+        """Handle an applied Raft no-op or membership entry.
+
+        Return whether to announce a change of the group's status.
+        """
         raft = self.raft
         assert raft is not None
         leads = raft.role == LEADER
@@ -640,7 +650,7 @@ class Group:
         self.on_change()
 
     def fail(self, why: str) -> None:
-        """Fail all pending proposals and reads with ``Unavailable``, giving ``why`` as the reason."""
+        """Fail this Raft replica's pending proposals and reads with ``Unavailable``, giving ``why`` as the reason."""
         self._fail_waiters(why)
         reads, self._reads, self._gathering = self._reads, {}, None
         for future in (future for futures in reads.values() for future in futures):
@@ -665,7 +675,7 @@ class Group:
             self._env.tasks.start(self._compact(), name=f"raft-compact-{self.number}")
 
     def _is_due(self, times: int) -> bool:
-        """Return whether a snapshot is due: the log has outgrown ``times`` times the :class:`Compaction` limits."""
+        """Return whether a snapshot is due: the Raft log exceeds its compaction limits multiplied by ``times``."""
         journal, compaction = self.journal, self._compaction
         size, entries = journal.size_since_snapshot, journal.entries_since_snapshot
         if size <= times * compaction.size_bytes and entries <= times * compaction.entries:
@@ -676,7 +686,7 @@ class Group:
         )
 
     def _has_readers(self) -> bool:
-        """Return whether a live follower still needs entries that a compaction would drop."""
+        """Return whether a live follower still needs Raft log entries that a log compaction would drop."""
         if self.raft is None:
             return False
         held = self.raft.held_by_all(self._now_s())
@@ -686,7 +696,7 @@ class Group:
         )
 
     async def _compact(self) -> None:
-        """Write the applied state as a snapshot, and drop the log before it."""
+        """Write the applied state as a snapshot, and drop the Raft log entries that it covers, except a short tail."""
         journal, wal = self.journal, self._groups.wal
         try:
             if self.raft is None:

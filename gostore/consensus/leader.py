@@ -118,7 +118,7 @@ class Leadership:
 
     @property
     def settled(self) -> bool:
-        """Whether an entry of this term is committed. Only then does the leader know the commit index."""
+        """Whether an entry of this Raft leader's term is committed. Only then does the leader know the commit index."""
         return self._log.term(self._log.committed) == self._term
 
     @property
@@ -170,7 +170,7 @@ class Leadership:
         return self._configure(target, now_s)
 
     def caught_up(self, name: str) -> bool:
-        """Return whether a follower is missing so few entries that it may become a voter."""
+        """Return whether a follower (a Raft learner) is missing so few log entries that it may become a voter."""
         progress = self.progress.get(name)
         lag = self._tunables.learner_lag_entries_max
         return (
@@ -192,7 +192,7 @@ class Leadership:
             progress.probe_again()
 
     def held_by_all(self, now_s: float) -> int:
-        """Return the index up to which every responsive follower has acknowledged the log."""
+        """Return the index up to which every responsive follower has acknowledged the Raft leader's log."""
         live = (
             progress.match
             for progress in self.progress.values()
@@ -215,7 +215,7 @@ class Leadership:
         return to
 
     def read(self, reader: Reader, now_s: float) -> bool:
-        """Queue a read for confirmation by the next heartbeat round. Return False if too many reads are waiting."""
+        """Queue a read until the next heartbeat round confirms the Raft leadership. Return False if too many wait."""
         if len(self._new_reads) + sum(len(readers) for _, _, readers in self._reads) >= self._tunables.reads_max:
             return False
         if self.quiet and not self._reading:
@@ -251,7 +251,7 @@ class Leadership:
         return point
 
     def _meet_members(self, now_s: float) -> None:
-        """Create a :class:`Progress` for each new member, and mark removed replicas as leaving."""
+        """Start tracking the replication progress of each new Raft member, and mark removed members as leaving."""
         members = self._log.configuration.members
         for name in members:
             if name == self._name:
@@ -306,14 +306,14 @@ class Leadership:
     # messages from followers
 
     def heard(self, source: str, now_s: float) -> Progress | None:
-        """Record that a follower is alive and return its progress, or None if this leader does not track it."""
+        """Record that a follower is alive and return its replication progress, or None if it is not tracked."""
         progress = self.progress.get(source)
         if progress is not None:
             progress.heard_s = now_s
         return progress
 
     def has_work(self, progress: Progress) -> bool:
-        """Return whether a message from this follower may have left something to send, to apply or to confirm.
+        """Return whether a message from this follower may have left the Raft leader entries to send or apply, or reads.
 
         A snapshot that must be retried for another follower is not considered; it is sent with the next heartbeat at
         the latest.
@@ -362,7 +362,7 @@ class Leadership:
     # sending
 
     def flush(self, now_s: float) -> None:
-        """Send pending entries and the heartbeats for new reads, batching all work since the last call."""
+        """Send followers their pending entries, and the heartbeats that confirm the leadership for new reads."""
         if self.over:
             return
         if not self.quiet:
@@ -393,7 +393,7 @@ class Leadership:
         return bool(targets)
 
     def _attach_reads(self) -> None:
-        """Assign the new reads to the current heartbeat round, with the commit index as their read index."""
+        """Assign new linearizable reads to the current heartbeat round, with the commit index as their read index."""
         self._reads.append((self._round, self._log.committed, self._new_reads))
         self._new_reads = []
 
@@ -456,7 +456,7 @@ class Leadership:
         self._send(name, Heartbeat(self._term, progress.told, number, quiet))
 
     def _hand_over(self) -> None:
-        """Send ``TimeoutNow`` to the target of a leadership transfer once it has the whole log."""
+        """Tell the target of a Raft leadership transfer to start its election, once it has the whole log."""
         if self._transfer_to is None:
             return
         progress = self.progress.get(self._transfer_to)
@@ -484,12 +484,12 @@ class Leadership:
             self._send(source, ReadReply(self._term, number, index))
 
     def take_confirmed(self) -> list[tuple[int, int]]:
-        """Return and clear the confirmed local reads, as (context, read index)."""
+        """Return and clear this node's reads for which a quorum has confirmed the leadership, as (id, read index)."""
         confirmed, self.confirmed = self.confirmed, []
         return confirmed
 
     def give_up(self) -> list[int]:
-        """Fail all pending reads on stepping down: notify the followers, and return the contexts of the local reads."""
+        """Fail all pending reads as the leader steps down: notify the followers, and return the ids of local reads."""
         waiting = [*self._new_reads, *(reader for _, _, readers in self._reads for reader in readers)]
         for source, number in waiting:
             if source is not None:
@@ -499,7 +499,7 @@ class Leadership:
     # time
 
     def touch(self, now_s: float) -> None:
-        """Record activity, which postpones quiescence or wakes a quiescent leader."""
+        """Record activity in the Raft group, which keeps the leader from stopping its heartbeats, or restarts them."""
         self._active_s = now_s
         if self._quiet_round is None and not self.quiet:
             return
@@ -513,7 +513,10 @@ class Leadership:
             self._heartbeat_s = now_s
 
     def timeout(self, now_s: float) -> None:
-        """Handle the timers that are due: read rounds, transfer expiry and heartbeats. Call it at ``deadline_s``."""
+        """Handle the Raft leader's due timers: read confirmation, expiry of a leadership transfer, and heartbeats.
+
+        Call it at the time :attr:`deadline_s`.
+        """
         if now_s >= self._ask_others_s:
             self._ask_voters(now_s)
             self._ask_others_s = math.inf
@@ -560,7 +563,7 @@ class Leadership:
         self.quiet = idle and not self.progress
 
     def _retry(self, progress: Progress, now_s: float) -> None:
-        """Make the next :meth:`flush` resend the entries or chunk that a follower has not acknowledged in time."""
+        """Arrange to resend the log entries or snapshot chunk that a follower has not acknowledged in time."""
         transfer = progress.transfer
         if transfer is not None and self._is_silent(progress, now_s):
             if transfer.snapshot.point.index < self._log.start.index:

@@ -1,4 +1,4 @@
-"""The Raft core's in-memory view of the log: recent entries, the terms of all entries, and the configurations. Pure.
+"""A Raft replica's in-memory view of its log: recent entries, the terms of all entries, and the configurations. Pure.
 
 Two invariants hold: ``start`` (the snapshot) <= ``applied`` <= ``committed`` <= ``last``, and, independently,
 ``durable`` <= ``handed`` <= ``last``. ``handed`` is the last index given to the driver for writing, and ``durable`` the
@@ -21,7 +21,7 @@ from gostore.consensus.tunables import RaftTunables
 
 
 class RaftLog:
-    """The log of one Raft replica, with a cache of recent entries in front of the driver's storage.
+    """The log of one Raft replica, with a cache of recent entries in front of the on-disk log.
 
     ``start`` is the (index, term) just before the first entry, and ``last`` that of the last entry. ``configuration``
     is the latest configuration, which is in effect whether committed or not. ``configuration_index`` is the index of
@@ -73,7 +73,7 @@ class RaftLog:
     # queries
 
     def configuration_at(self, index: int) -> Configuration:
-        """Return the configuration in effect after the entry ``index``, which must not be below ``start``."""
+        """Return the Raft membership in effect after the entry ``index``, which must not precede the log's start."""
         assert index >= self.start.index
         return [configuration for first, configuration in self._configurations if first <= index][-1]
 
@@ -92,7 +92,7 @@ class RaftLog:
         )
 
     def term(self, index: int) -> int | None:
-        """Return the term of the entry ``index`` (or of the snapshot, at ``start``), or None outside the log."""
+        """Return the term of the entry ``index`` (or of the snapshot that ends there), or None outside the log."""
         if not self.start.index <= index <= self.last.index:
             return None
         first, term = self._runs[-1]  # most lookups are in the latest term
@@ -115,7 +115,7 @@ class RaftLog:
         return self.start
 
     def slice(self, first: int, last: int, size_max: int, count_max: int | None = None) -> list[LogEntry]:
-        """Return the entries ``first`` to ``last``, limited by ``size_max`` and ``count_max``, but at least one."""
+        """Return log entries ``first`` to ``last``: at most ``size_max`` bytes and ``count_max``, but at least one."""
         assert self.start.index < first <= last <= self.last.index, f"{first}..{last} of {self.start}..{self.last}"
         if count_max is not None:
             last = min(last, first + count_max - 1)
@@ -144,7 +144,7 @@ class RaftLog:
 
     @property
     def unwritten(self) -> bool:
-        """Whether there are entries or a truncation that the driver has not been given yet."""
+        """Whether the Raft log has entries or a truncation that have not been handed out for writing to disk yet."""
         return self._truncated is not None or self.handed < self.last.index
 
     # changes
@@ -184,7 +184,7 @@ class RaftLog:
         self.last = Point(index - 1, self._runs[-1][1])
 
     def _forget_durable(self, index: int) -> None:
-        """Cap the durable index at ``index``, also for syncs in flight: beyond it, they cover replaced entries."""
+        """Stop counting log entries after ``index`` as on disk, also for syncs in flight: they are being replaced."""
         self.durable = min(self.durable, index)
         self._outstanding = deque((number, min(last, index)) for number, last in self._outstanding)
 
@@ -242,7 +242,7 @@ class RaftLog:
     # the interface to the driver
 
     def hand_out(self, number: int) -> tuple[int | None, list[LogEntry]]:
-        """Return the log changes for the driver to write: the index to truncate from (or None), and the new entries.
+        """Return the log changes to be written to disk: the index to truncate from (or None), and the new entries.
 
         ``number`` identifies the batch of work (:class:`Ready`) that carries them, for :meth:`persisted`.
         """
@@ -253,7 +253,7 @@ class RaftLog:
         return truncated, entries
 
     def persisted(self, number: int) -> None:
-        """Record that all batches of work (:class:`Ready`) up to ``number`` are on disk, and advance ``durable``."""
+        """Record that all batches of Raft work up to ``number`` are on disk, and advance the log's durable index."""
         while self._outstanding and self._outstanding[0][0] <= number:
             self.durable = max(self.durable, self._outstanding.popleft()[1])
 

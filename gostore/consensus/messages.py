@@ -1,8 +1,8 @@
 """The Raft message types and log entries, with their serialization. Pure.
 
-A message does not name its group, sender or receiver; the driver's frame does. Every message has a ``term``.
-``to_wire`` returns a list for msgpack, and :func:`message_from_wire` raises ``ValueError`` for anything that a correct
-replica cannot have sent.
+A message does not name its Raft group, sender or receiver; the RPC message that carries it does. Every message has a
+``term``. ``to_wire`` returns a list for msgpack, and :func:`message_from_wire` raises ``ValueError`` for anything that
+a correct replica cannot have sent.
 """
 
 from __future__ import annotations
@@ -72,7 +72,9 @@ def _bytes(value: Any, size_max: int | None = None) -> bytes:
 
 @record
 class Vote:
-    """A candidate's request for a vote in ``term`` (Raft's RequestVote). ``last`` is the point of its last entry.
+    """A candidate's request for a vote in ``term`` (Raft's RequestVote).
+
+    ``last`` is the index and term of its last entry.
 
     ``pre`` marks a pre-vote: the sender only asks whether it would win, and no term changes (Ongaro: "Consensus:
     Bridging Theory and Practice", 2014, section 9.6). ``transfer`` means that the current leader requested this
@@ -112,7 +114,7 @@ class VoteReply:
 
 @record
 class Append:
-    """A leader's request to append ``entries`` directly after the point ``previous`` (Raft's AppendEntries).
+    """A leader's request to append ``entries`` directly after the entry ``previous`` (Raft's AppendEntries).
 
     ``commit`` is the leader's commit index.
     """
@@ -168,10 +170,10 @@ class AppendReply:
 
 @record
 class AppendReject:
-    """A follower's rejection of an :class:`Append` whose previous point, at index ``rejected``, is not in its log.
+    """A follower's rejection of an :class:`Append` whose preceding entry, at index ``rejected``, is not in its log.
 
-    ``hint`` is the follower's last point that may match the leader's log, because its term does not exceed that of the
-    rejected point.
+    ``hint`` is the follower's last (index, term) that may match the leader's log, because its term does not exceed that
+    of the rejected entry.
     """
 
     TAG: ClassVar[int] = 5
@@ -303,7 +305,10 @@ class TimeoutNow:
 
 @record
 class ReadRequest:
-    """A follower's request for a read index. ``number`` identifies it and is not reused, even after a restart."""
+    """A follower's request for a read index: the log index that it must apply before a linearizable read.
+
+    ``number`` identifies the request and is not reused, even after a restart.
+    """
 
     TAG: ClassVar[int] = 11
     term: int
@@ -369,7 +374,7 @@ _BY_TAG: Final = {kind.TAG: kind for kind in MESSAGES}
 
 
 def message_from_wire(wire: Any) -> Message:
-    """Build a message from the output of its ``to_wire``. Raises ``ValueError`` for any invalid input."""
+    """Build a Raft message from the output of its ``to_wire``. Raises ``ValueError`` for any invalid input."""
     kind: Any = _BY_TAG.get(wire[0]) if type(wire) is list and wire and type(wire[0]) is int else None
     if kind is None:
         raise ValueError(f"not a message of the protocol: {wire!r:.100}")

@@ -3,10 +3,10 @@
 Theory of operation
 ===================
 
-Messages, proposals and timers change a Raft core and mark its group as having work. Once per event loop iteration (a
-*turn*), the driver processes the marked groups. First it sends the messages that need no sync, in *one packet per peer*
-for all groups. Then it writes new entries to the node's write-ahead log and applies the committed ones. Messages that
-acknowledge durable state are batched in the same way, after the sync.
+Messages, proposals and timers change a group's Raft instance (its *core*) and mark its group as having work. Once per
+event loop iteration (a *turn*), the driver processes the marked groups. First it sends the messages that need no sync,
+in *one packet per peer* for all groups. Then it writes new entries to the node's write-ahead log and applies the
+committed ones. Messages that acknowledge durable state are batched in the same way, after the sync.
 
 *Group commit.* While a sync is in progress, the records of all groups accumulate for the next one, together with the
 messages that must wait for it (see :class:`gostore.consensus.ready.Ready`). The number of syncs therefore depends on
@@ -91,7 +91,7 @@ _Unsynced = tuple[int, _Work, int, EventId | None]
 
 @dataclass(slots=True)
 class _Batch:
-    """The messages collected for one peer replica, with their estimated size and the event that caused the first."""
+    """The Raft messages collected for one peer, with their estimated size and the event that caused the first."""
 
     cause: EventId | None
     items: list[Any]
@@ -102,7 +102,8 @@ class _Batch:
 class Groups:
     """The driver and RPC service for all Raft groups of a node.
 
-    Register it with the endpoint, :meth:`open` the groups, and call :meth:`start` once the endpoint is running.
+    Register it with the node's RPC endpoint, :meth:`open` the groups, and call :meth:`start` once the endpoint is
+    running.
     """
 
     def __init__(self, env: Env, endpoint: Endpoint, wal: Wal, tunables: RaftTunables) -> None:
@@ -131,7 +132,7 @@ class Groups:
         self._turns = self._casts = self._messages = self._syncs = 0
 
     def open(self, number: int, name: str, machine: StateMachine, compaction: Compaction | None = None) -> Group:
-        """Open the group ``number`` and replay its records from the node's write-ahead log.
+        """Open the Raft group ``number`` and replay its records from the node's write-ahead log.
 
         ``number`` is the same on all nodes. ``machine`` must be in its initial state. Raises ``Corrupt`` if the log is
         damaged and ``NotSupported`` if it has another format version.
@@ -143,16 +144,19 @@ class Groups:
 
     @property
     def opened(self) -> Mapping[int, Group]:
-        """The open groups by number."""
+        """This node's open Raft groups, by number."""
         return self._groups
 
     async def start(self) -> None:
-        """Start driving the groups. Messages that arrive earlier are dropped."""
+        """Start processing the messages and timers of this node's Raft groups.
+
+        Messages that arrive earlier are dropped.
+        """
         self._running = True
         self._schedule()
 
     async def hand_over(self, timeout_s: float) -> None:
-        """Transfer all of this node's leaderships before a shutdown, so that the groups need not wait for a timeout.
+        """Transfer this node's Raft leaderships before a shutdown, so that its groups need not wait for a timeout.
 
         From now on this node ignores messages from leaders. Otherwise a new leader could transfer the leadership back
         to it.
@@ -175,7 +179,7 @@ class Groups:
             )
 
     async def stop(self) -> None:
-        """Stop driving the groups and fail all pending calls. Calling it again has no effect."""
+        """Stop running this node's Raft groups and fail all pending calls. Calling it again has no effect."""
         self._end("this node is stopping")
 
     def _end(self, why: str) -> None:
@@ -188,22 +192,22 @@ class Groups:
             group.fail(why)
 
     def wake(self, suspected: str) -> None:
-        """Prepare for an election in every group led by ``suspected``, a member that may have failed."""
+        """Prepare for an election in every Raft group led by ``suspected``, a member that may have failed."""
         for group in self._groups.values():
             group.wake(suspected)
 
     def statistics(self) -> dict[str, int]:
-        """Return the driver's counters.
+        """Return the counters of the driver that runs this node's Raft groups.
 
-        ``turns``, ``casts`` (one per peer and turn), ``messages`` and ``syncs`` count since startup. ``groups`` and
-        ``quiet`` are the current numbers of open and of quiescent groups.
+        ``turns`` (passes over the groups that have work), ``casts`` (one per peer and turn), ``messages`` and ``syncs``
+        count since startup. ``groups`` and ``quiet`` are the current numbers of open and of quiescent groups.
         """
         quiet = sum(group.raft is not None and group.raft.deadline_s == math.inf for group in self._groups.values())
         counted = {"turns": self._turns, "casts": self._casts, "messages": self._messages, "syncs": self._syncs}
         return {**counted, "groups": len(self._groups), "quiet": quiet}
 
     def described(self) -> list[dict[str, Any]]:
-        """Return the status of each group for which this node has log entries or is a member, for display.
+        """Return the status of each Raft group for which this node has log entries or is a member, for display.
 
         Each item has the group's ``name`` and the values of :meth:`Group.statistics` and :meth:`Group.timer`. Items are
         ordered by group number, and there are at most ``DESCRIBED_MAX``.
@@ -247,7 +251,7 @@ class Groups:
     # one turn of the event loop
 
     def mark(self, group: Group) -> None:
-        """Mark ``group`` as having work, and schedule the driver's next pass over the marked groups."""
+        """Mark a Raft group as having work, and schedule the next pass over all groups that have work."""
         self._marked[group] = None
         if not self._scheduled:
             self._schedule()
@@ -265,7 +269,7 @@ class Groups:
         self._turn()
 
     def _turn(self) -> None:
-        """Process all marked groups and send their messages."""
+        """Make one pass over the Raft groups that have pending work: perform it and send their messages."""
         if not (self._marked or self._batches) or not self._running:
             return
         try:
@@ -278,18 +282,19 @@ class Groups:
     def _broken(self, error: Exception) -> None:
         """Log the error and stop the node. An unexpected error is also re-raised, with its traceback.
 
-        A core may be half updated, or may assume that work was done that was not, so this node must send nothing more.
+        A group's Raft instance may be half updated, or may assume that work was done that was not, so this node must
+        send nothing more.
         """
         self._fatal(f"{self._busy} cannot go on: {type(error).__name__}: {error}{_recovery_advice(error)}")
         if not isinstance(error, GoStoreError):
             raise error
 
     def _work(self) -> None:
-        """Take the work of the marked groups, send their messages, write their entries and apply the committed ones.
+        """Collect the pending work of the Raft groups: send messages, write entries and apply the committed ones.
 
         Messages that need no sync are sent before anything is written, so that other nodes can work in parallel.
-        Nothing else may run between :meth:`Raft.ready` and the write, because the core already regards the entries as
-        written.
+        Nothing else may run between :meth:`Raft.ready` and the write, because the Raft instance already regards the
+        entries as written.
         """
         self._turns += 1
         self._taken = 0
@@ -304,7 +309,7 @@ class Groups:
             self._send()
 
     def _take(self) -> list[_Work]:
-        """Take pending work from the cores of the marked groups, up to the limits for one turn and for unsynced bytes.
+        """Collect the pending work of the Raft groups, up to the limits for one pass and for unsynced bytes.
 
         Return the work that must be written or applied. Most work consists only of messages and is handled here.
         """
@@ -355,7 +360,7 @@ class Groups:
     # syncs
 
     def _await_sync(self, work: _Work) -> None:
-        """Queue a group's batch of work, so that its Raft core is notified once everything written so far is synced."""
+        """Queue a batch of work, so that its group's Raft instance is notified once all writes so far are synced."""
         self._unsynced.append((self.wal.appended, work, work[0].journal.take_drop(), current_cause.get()))
         if self._syncing_s is None:
             self._sync()
@@ -388,7 +393,7 @@ class Groups:
                 self._loop.call_exception_handler({"message": "the groups cannot go on", "exception": caught})
 
     def _report(self, synced: _Unsynced, now_s: float) -> None:
-        """Report to a core that its work is synced, and send the messages that waited for the sync."""
+        """Tell a group's Raft instance that its writes are on disk, and queue the messages that waited for the sync."""
         _, (group, raft, ready, size), drop_to, cause = synced
         self._unsynced_size -= size
         if drop_to:
@@ -443,7 +448,7 @@ class Groups:
     # time
 
     def _arm(self, group: Group) -> None:
-        """Schedule this group's next timeout. If its deadline was postponed, the earlier one stays scheduled."""
+        """Schedule a Raft group's next timeout. If its deadline was postponed, the earlier one stays scheduled."""
         if group.raft is not None and (due_s := group.raft.deadline_s) < group.armed_s:
             group.armed_s = due_s
             heapq.heappush(self._deadlines, (due_s, group.number))
@@ -451,7 +456,7 @@ class Groups:
                 self._set_timer()
 
     def _set_timer(self) -> None:
-        """Set the event loop timer to the earliest deadline of any group."""
+        """Set the event loop timer to the earliest deadline of any Raft group on this node."""
         if self._timer is not None:
             self._timer.cancel()
         if self._deadlines and self._running:
@@ -499,7 +504,7 @@ def _size(message: Message) -> int:
 
 
 def _log_size(ready: Ready) -> int:
-    """Return the approximate number of bytes that ``ready`` adds to the write-ahead log."""
+    """Return the approximate number of bytes that ``ready``, a batch of Raft work, adds to the write-ahead log."""
     size = size_of(ready.entries) if ready.entries else 0
     for chunk in ready.chunks:
         size += len(chunk.data)

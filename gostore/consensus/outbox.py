@@ -1,4 +1,4 @@
-"""The Raft core's pending output, which is collected into a :class:`Ready` when the driver asks for it. Pure."""
+"""A Raft instance's pending messages and writes, which are handed out in batches (:class:`Ready`). Pure."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ NOTHING: Final[Sequence[LogEntry]] = ()
 
 
 class Outbox:
-    """Buffers a Raft core's messages and snapshot chunks, builds each :class:`Ready`, and tracks which are synced.
+    """Buffers a Raft instance's output, hands it out in batches (:class:`Ready`), and tracks which are synced.
 
-    ``messages`` may be sent at once. ``messages_synced`` must wait until their Ready and all earlier ones are on disk.
+    ``messages`` may be sent at once. ``messages_synced`` must wait until their batch and all earlier ones are on disk.
     """
 
     def __init__(self, hard: HardState, status: Status) -> None:
@@ -46,7 +46,7 @@ class Outbox:
     def ready(
         self, log: RaftLog, role: str, term: int, leader: str | None, vote: str | None, reads: ReadIndexQueue
     ) -> Ready | None:
-        """Return all pending output and the next committed entries as a :class:`Ready`, or None if there is none."""
+        """Return the Raft instance's pending output and next committed entries as one batch, or None if empty."""
         known, hard = (role, term, leader, vote), self._hard
         changed = known != self._known
         save_hard_state = changed and (term, vote) != (hard.term, hard.vote)
@@ -86,7 +86,7 @@ class Outbox:
         return Ready(number, now, None, [], None, NOTHING, [], (), later, None, self._written > self._synced, True)
 
     def persisted(self, number: int) -> bool:
-        """Record that all :class:`Ready` batches up to ``number`` are synced. Return False if already known."""
+        """Record that all batches of Raft work up to ``number`` are synced. Return False if already known."""
         assert number <= self._number, f"{number} of {self._number}"
         if number <= self._synced:
             return False
@@ -94,5 +94,5 @@ class Outbox:
         return True
 
     def holds(self, term: int, vote: str) -> bool:
-        """Return whether the hard state with this term and vote is on disk."""
+        """Return whether this Raft term and vote are the latest ones handed out for writing, and are on disk."""
         return (self._hard.term, self._hard.vote) == (term, vote) and self._synced >= self._hard_number

@@ -63,7 +63,10 @@ def _pack(value: Any) -> bytes:
 
 @dataclass(slots=True, eq=False)
 class OpenSnapshot:
-    """A snapshot that is still being written to the log. ``position`` is that of its first record."""
+    """A Raft snapshot that is still being written to the write-ahead log.
+
+    ``position`` is the number of its first record there.
+    """
 
     position: int
     point: Point
@@ -107,7 +110,7 @@ class ReplicaJournal:
 
     @property
     def empty(self) -> bool:
-        """Whether nothing was ever written, so this replica has cast no vote and acknowledged no entry."""
+        """Whether this Raft replica's on-disk log is empty, so it has cast no vote and acknowledged no entry."""
         return self._wal.last_index(self.group) == 0
 
     @property
@@ -134,7 +137,7 @@ class ReplicaJournal:
                 position = self._positions[index - self.first]
 
     def restored(self) -> RestoredState:
-        """Return the initial state for a Raft core. Valid after opening or :meth:`clear`, before any append."""
+        """Return the state from which Raft starts. Valid after opening or :meth:`clear`, before any append."""
         start = self.start
         runs = [run for run in self._runs if run[1] > start.term]
         configurations = [change for change in self._configurations if change[0] > start.index]
@@ -145,14 +148,14 @@ class ReplicaJournal:
         return self.entries(self.start.index + 1, self.last)
 
     def take_state(self) -> list[bytes]:
-        """Return and release the contents of the snapshot that replay found. An empty list means the initial state."""
+        """Return and release the snapshot found in the log at startup. An empty list means the initial state."""
         state, self._state = self._state, []
         return state
 
     # changes
 
     def found(self, configuration: Configuration) -> None:
-        """Bootstrap an empty log with the group's initial members.
+        """Bootstrap an empty on-disk log with the Raft group's initial members.
 
         The configuration is empty for a replica that will learn the members from a leader.
         """
@@ -191,7 +194,9 @@ class ReplicaJournal:
     # local snapshots (log compaction)
 
     def begin_compaction(self, point: Point, configuration: Configuration, tail_max: int) -> OpenSnapshot:
-        """Start a local snapshot of the state at ``point``; continue with :meth:`add_piece` and :meth:`end_compaction`.
+        """Start writing a snapshot of the state after the log entry ``point``, and return the open snapshot.
+
+        Continue with :meth:`add_piece` and :meth:`end_compaction`.
 
         At most ``tail_max`` entries before the snapshot are kept. If the write-ahead log raises, no local snapshot is
         open afterwards and nothing else has changed; replay skips the records already written.
@@ -223,7 +228,7 @@ class ReplicaJournal:
         return compaction
 
     def is_open(self, compaction: OpenSnapshot) -> bool:
-        """Return whether ``compaction`` is still in progress. False if a snapshot from the leader has superseded it."""
+        """Return whether this local snapshot is still being written. False if one from the leader superseded it."""
         return self._compaction is compaction
 
     def add_piece(self, piece: bytes) -> None:
@@ -316,7 +321,7 @@ class ReplicaJournal:
         return self._write_all([(0, kind, payload)])[0]
 
     def _write_all(self, records: Sequence[tuple[int, int, bytes]]) -> range:
-        """Atomically append ``(term, kind, payload)`` records and return their positions."""
+        """Atomically append ``(term, kind, payload)`` records to the write-ahead log; return their positions."""
         begin = self._next
         self._wal.append_all(self.group, begin, records)
         self._next += len(records)
@@ -333,7 +338,7 @@ class ReplicaJournal:
 
 
 class _Replay:
-    """Rebuilds a :class:`ReplicaJournal` from its records in the write-ahead log."""
+    """Rebuilds the state of a Raft replica's on-disk log from its records in the write-ahead log."""
 
     def __init__(self, journal: ReplicaJournal) -> None:
         self._journal = journal
@@ -433,7 +438,7 @@ class _Replay:
             self._first = None
 
     def finish(self) -> tuple[int, list[bytes]]:
-        """Validate the replayed log. Return the position of the first record still needed, and the snapshot."""
+        """Validate a Raft log replayed at startup. Return the position of the first needed record, and the snapshot."""
         journal = self._journal
         if self._first is not None:
             raise self._wrong("it begins with a snapshot that has no end")

@@ -49,7 +49,8 @@ class Progress:
     * ``told``: the commit index last sent to it. ``round``: the latest heartbeat round that it replied to.
     * ``heard_s``: when its last message arrived. ``sent_s``: when the oldest unacknowledged append was sent.
     * ``snapshot_s``: when a snapshot for it was last requested from storage.
-    * ``owed``: the leader's last index when the follower last entered ``REPLICATE``.
+    * ``owed``: the leader's last index when the follower last entered ``REPLICATE``, the state in which appends are
+      pipelined.
     * ``leaving``: it was removed from the group, and is sent entries only so that it learns of this, until ``leave_s``
       at the latest.
     """
@@ -78,7 +79,7 @@ class Progress:
         self._sent_round = 0
 
     def statistics(self) -> dict[str, Any]:
-        """Return ``state``, ``match`` and ``next``, and during a snapshot transfer the unacknowledged ``chunk``."""
+        """Return a follower's replication state, match index, next index and any unacknowledged snapshot ``chunk``."""
         values = {"state": self.state, "match": self.match, "next": self.next}
         return values if self.transfer is None else {**values, "chunk": self.transfer.number}
 
@@ -101,7 +102,7 @@ class Progress:
         )
 
     def sent(self, last: int, size: int, number: int, now_s: float) -> None:
-        """Record that an append of ``size`` bytes up to index ``last`` was sent after heartbeat round ``number``."""
+        """Record that ``size`` bytes of entries up to ``last`` went to a follower after heartbeat round ``number``."""
         if not self._inflight:
             self.sent_s = now_s
         self._inflight.append((last, size))
@@ -127,7 +128,7 @@ class Progress:
         return self.transfer is not None and match >= self.transfer.snapshot.point.index
 
     def rejected(self, index: int, next_index: int) -> None:
-        """Handle a rejected append after ``index`` by probing from ``next_index``. Ignore stale rejections."""
+        """Retry from ``next_index``, as a follower rejected the entries after ``index``. Ignore stale rejections."""
         if self.state == SNAPSHOT or index <= self.match or (self.state == PROBE and index != self.next - 1):
             return
         self._enter(PROBE, max(self.match + 1, min(next_index, index)))
@@ -140,7 +141,7 @@ class Progress:
         return self.state == PROBE and bool(self._inflight) and number > self._sent_round
 
     def overdue(self, now_s: float, tunables: RaftTunables) -> bool:
-        """Return whether the oldest unacknowledged append has timed out and should be resent."""
+        """Return whether the oldest unacknowledged AppendEntries message to this follower is due for a resend."""
         return bool(self._inflight) and now_s >= self.sent_s + tunables.retry_s
 
     def probe_again(self) -> None:

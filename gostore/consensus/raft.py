@@ -1,4 +1,4 @@
-"""The Raft core: the replicas of a group agree on one log as long as a majority is alive. Pure.
+"""The Raft algorithm: the replicas of a group agree on one log as long as a majority is alive. Pure.
 
 Theory of operation
 ===================
@@ -119,16 +119,16 @@ class Raft:
 
     @property
     def configuration(self) -> Configuration:
-        """The latest configuration in this replica's log, committed or not."""
+        """The latest membership of the Raft group in this replica's log, committed or not."""
         return self.log.configuration
 
     def configuration_at(self, index: int) -> Configuration:
-        """Return the configuration in effect after the entry ``index``, which a snapshot at that index must contain."""
+        """Return the Raft membership in effect after the entry ``index``, which a snapshot there must contain."""
         return self.log.configuration_at(index)
 
     @property
     def deadline_s(self) -> float:
-        """The time at which the driver must call :meth:`timeout`; infinity means never."""
+        """The time at which this Raft replica's next timer expires and :meth:`timeout` is due; infinity means never."""
         if self._leading is not None:
             return self._leading.deadline_s  # a leader has no read-index requests that could expire
         return min(self._election_s, self._reads.deadline_s) if self._reads.asked else self._election_s
@@ -140,12 +140,12 @@ class Raft:
 
     @property
     def lags(self) -> bool:
-        """Whether the leader has entries that this replica lacks. They may contain another configuration."""
+        """Whether the Raft leader is known to have entries that this replica lacks, which may change the membership."""
         return self._told[1] > self.log.last.index
 
     @property
     def asleep(self) -> bool:
-        """Whether the group is quiescent (idle, with its timers stopped), as far as this replica knows."""
+        """Whether the Raft group is quiescent (idle, with its timers stopped), as far as this replica knows."""
         return self.quiet if self._leading is None else self._leading.quiet
 
     def statistics(self) -> dict[str, Any]:
@@ -172,7 +172,7 @@ class Raft:
     # requests
 
     def propose(self, payloads: Sequence[bytes], now_s: float) -> Point:
-        """Append commands to the log atomically, as consecutive entries, and return the point of the first one.
+        """Append commands to the log atomically, as consecutive entries, and return the first one's index and term.
 
         A command is committed when :meth:`ready` returns a committed entry with its index *and term*. If the entry at
         that index has another term, the command is lost. Raises ``NotOwner`` (``details["owner"]`` is the leader, if
@@ -183,7 +183,7 @@ class Raft:
         return self._lead().propose(payloads, now_s)
 
     def change(self, voters: Sequence[str], learners: Sequence[str], now_s: float) -> Point:
-        """Start changing the group's members to these, and return the point of the change's first entry.
+        """Start changing the Raft group's members to these, and return the index and term of the first log entry.
 
         A new voter must be a learner that has caught up. The change is complete when a configuration without
         ``outgoing`` is committed. A leader that removes itself leads until then, and then transfers its leadership to
@@ -199,7 +199,7 @@ class Raft:
         return self._leading is not None and self._leading.caught_up(name)
 
     def up_to_date(self, name: str) -> bool:
-        """Return whether ``name`` has all entries written while it was down. False unless this is the leader."""
+        """Return whether the follower ``name`` has all entries written while it was down. False on a non-leader."""
         return self._leading is not None and self._leading.up_to_date(name)
 
     def returned(self, name: str) -> None:
@@ -219,9 +219,9 @@ class Raft:
     def read(self, context: int, now_s: float) -> None:
         """Start a linearizable read of this replica's state machine, on a leader or a follower.
 
-        A later :class:`ReadState` with this ``context`` reports that the state machine may be read, or that the read
-        failed. The context must not be reused before then. Raises ``NotOwner`` if no leader is known and
-        ``Unavailable`` if too many reads are waiting. Both are definite.
+        A later :class:`ReadState` with this ``context`` (the caller's id for the read) reports that the state machine
+        may be read, or that the read failed. The context must not be reused before then. Raises ``NotOwner`` if no
+        leader is known and ``Unavailable`` if too many reads are waiting. Both are definite.
         """
         if self._reads.full:
             accepted = False
@@ -237,8 +237,8 @@ class Raft:
     def campaign(self, now_s: float) -> bool:
         """Start an election without waiting for a timeout. Return False if this replica is the leader or not a voter.
 
-        The first node on the preference list calls this when a group is new or has lost its leader. Replicas that still
-        hear from a leader refuse their votes.
+        The first node in a Raft group's order of preferred leaders calls this when the group is new or has lost its
+        leader. Replicas that still hear from a leader refuse their votes.
         """
         if self._leading is not None or not self.log.may_stand(self.name):
             return False
@@ -247,7 +247,10 @@ class Raft:
         return True
 
     def wake(self, now_s: float, *, leader_suspected: bool = False) -> None:
-        """Restart the timers of a quiescent replica. With ``leader_suspected``, also allow votes for others."""
+        """Restart the timers of a Raft replica that stopped them because its group was idle.
+
+        With ``leader_suspected``, a follower also stops refusing votes to protect its current leader.
+        """
         if self._leading is not None:
             self._leading.touch(now_s)
             return
@@ -278,7 +281,7 @@ class Raft:
     def ready(self, now_s: float) -> Ready | None:
         """Return the next batch of work (messages to send, entries to write or apply), or None if there is none.
 
-        :class:`Ready` describes what the driver must do with it.
+        :class:`Ready` describes what the caller must do with it.
         """
         if self._leading is not None:
             self._leading.flush(now_s)
@@ -290,9 +293,9 @@ class Raft:
         return self._out.ready(self.log, self.role, self.term, self.leader, self._vote, self._reads)
 
     def confirmed(self) -> tuple[ReadState, ...]:
-        """Return the leader's confirmed reads whose read index is applied, so that they can be served at once.
+        """Return the linearizable reads that this Raft leader can serve at once: confirmed, with their index applied.
 
-        Calling this is optional, because :meth:`ready` returns these reads too. The driver must have completed all work
+        Calling this is optional, because :meth:`ready` returns these reads too. The caller must have completed all work
         that it was given.
         """
         if self._leading is None or not self._leading.confirmed:
@@ -301,7 +304,7 @@ class Raft:
         return self._reads.take(self.log.applied)
 
     def persisted(self, number: int, now_s: float) -> bool:
-        """Record that the :class:`Ready` batches up to ``number`` are synced. Return whether there may be new work."""
+        """Record that the batches of Raft work up to ``number`` are on disk. Return whether there may be new work."""
         if not self._out.persisted(number):
             return False
         self.log.persisted(number)

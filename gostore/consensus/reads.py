@@ -15,7 +15,7 @@ from gostore.core.env_interfaces import Rng
 
 
 class ReadIndexQueue:
-    """Tracks a replica's pending reads. Each read is identified by a *context*, a number that the driver chooses."""
+    """Tracks a Raft replica's pending linearizable reads, each identified by a *context*: a caller-chosen number."""
 
     def __init__(self, reads_max: int, timeout_s: float, rng: Rng) -> None:
         self._reads_max = reads_max
@@ -33,18 +33,18 @@ class ReadIndexQueue:
 
     @property
     def full(self) -> bool:
-        """Whether the maximum number of confirmed reads is waiting for the state machine."""
+        """Whether the limit is reached for reads that have a read index and wait for the log to be applied up to it."""
         return len(self._confirmed) >= self._reads_max
 
     def add(self, context: int) -> bool:
-        """Queue a read for the next request to the leader. Return False if the queue is full."""
+        """Queue a read for the next read-index request to the Raft leader. Return False if the queue is full."""
         if len(self.new) + sum(len(contexts) for contexts, _ in self.asked.values()) >= self._reads_max:
             return False
         self.new.append(context)
         return True
 
     def ask(self, now_s: float) -> int | None:
-        """Group the newly added reads into one request to the leader. Return its number, or None if there are none."""
+        """Batch new reads into one read-index request to the leader. Return its number, or None without new reads."""
         if not self.new:
             return None
         self._number += 1
@@ -53,7 +53,7 @@ class ReadIndexQueue:
         return self._number
 
     def answered(self, number: int, index: int | None) -> None:
-        """Handle the leader's reply to the request ``number``: confirm its reads, or fail them if ``index`` is None."""
+        """Handle the leader's reply to read-index request ``number``: confirm its reads, or fail them on None."""
         contexts, _ = self.asked.pop(number, ([], 0.0))
         if index is None:
             self._failed += contexts
@@ -61,7 +61,7 @@ class ReadIndexQueue:
             self.confirm((context, index) for context in contexts)
 
     def confirm(self, reads: Iterable[tuple[int, int]]) -> None:
-        """Queue reads that have a read index, given as (context, index), until that index is applied."""
+        """Queue reads that have a read index, given as (read id, index), until the log is applied up to it."""
         self._confirmed.extend(reads)
 
     def fail(self, contexts: Iterable[int]) -> None:
@@ -85,7 +85,7 @@ class ReadIndexQueue:
         return bool(self._failed or (self._confirmed and self._confirmed[0][1] <= applied))
 
     def take(self, applied: int) -> tuple[ReadState, ...]:
-        """Remove and return the failed reads, and the confirmed reads whose index is at most ``applied``."""
+        """Remove and return the failed reads, and those whose confirmed Raft read index is at most ``applied``."""
         if not (self._confirmed or self._failed):
             return ()
         states = [ReadState(context, None) for context in self._failed]

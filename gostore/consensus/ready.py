@@ -1,4 +1,4 @@
-"""The data types that a Raft core and its driver exchange. Pure."""
+"""The data types that the I/O-free Raft algorithm exchanges with the driver that performs its I/O. Pure."""
 
 from __future__ import annotations
 
@@ -61,33 +61,33 @@ class Snapshot:
 
 
 class Storage(Protocol):
-    """The interface through which a Raft core reads the entries and state that its driver has stored.
+    """The interface through which the I/O-free Raft algorithm reads the stored log entries and state.
 
-    Both methods return immediately. Entries given to the driver for writing must be visible here by the next call of
+    Both methods return immediately. Entries handed out for writing must be visible here by the next call of
     :meth:`Raft.ready`, whether synced or not.
     """
 
     def entries(self, first: int, last: int) -> Iterable[LogEntry]:
-        """Return the entries ``first`` to ``last`` in order, or a non-empty prefix of them.
+        """Return the Raft log entries ``first`` to ``last`` in order, or a non-empty prefix of them.
 
-        The core requests only entries that it gave to the driver and has not compacted. Raises ``Corrupt``.
+        Raft requests only entries that it handed out for writing and has not compacted. Raises ``Corrupt``.
         """
         ...
 
     def snapshot(self) -> Snapshot | None:
-        """Return a snapshot of the applied state, or None if no more can be open now; the core then retries later."""
+        """Return a snapshot of the applied state, or None if too many snapshots are open; Raft retries later."""
         ...
 
 
 @record
 class RestoredState:
-    """The state from which a Raft core starts, either recovered from disk or new.
+    """The state from which a Raft replica starts, either recovered from disk or new.
 
-    The entries up to the index ``last`` follow ``start``, the point of the latest snapshot, where ``configuration`` is
-    in effect. The state machine is at ``start`` too. The entries themselves are only summarized: ``runs`` has (first
-    index, term) for each change of term, and ``configurations`` has (index, configuration) for each configuration
-    entry. The initial members of a new group all start with the same configuration at ``ORIGIN``. A replica that joins
-    later starts with an empty one and learns the members from the leader.
+    The entries up to the index ``last`` follow ``start``, the index and term of the latest snapshot, where
+    ``configuration`` is in effect. The state machine is at ``start`` too. The entries themselves are only summarized:
+    ``runs`` has (first index, term) for each change of term, and ``configurations`` has (index, configuration) for each
+    configuration entry. The initial members of a new group all start with the same configuration at ``ORIGIN`` (index
+    0). A replica that joins later starts with an empty one and learns the members from the leader.
 
     A member that has lost its log must not rejoin under the same name, because it may have voted and acknowledged
     entries. It must be removed and added under another name. A replica whose removal is committed may erase its log and
@@ -105,7 +105,7 @@ class RestoredState:
     def of(
         cls, hard_state: HardState, start: Point, configuration: Configuration, entries: Iterable[LogEntry]
     ) -> RestoredState:
-        """Build the startup state from a list of the log's entries.
+        """Build the state from which a Raft replica starts, from a list of its log entries.
 
         Raises ``ValueError`` unless the entries follow ``start`` without gaps and their terms never decrease.
         """
@@ -123,7 +123,7 @@ class RestoredState:
 
 @record
 class Ready:
-    """A batch of work that the Raft core returns to its driver. *Persist before send*, in this order:
+    """A batch of work that Raft returns to the driver that performs its I/O. *Persist before send*, in this order:
 
     1. Send ``messages``, which acknowledge no durable state: a leader's entries, chunks, heartbeats and leadership
        transfer, pre-votes, and messages about reads. A leader may sync its own log in parallel, because it does not

@@ -33,14 +33,14 @@ class Replicas:
         self._present: Mapping[str, str] = {}
 
     def identify(self, me: str) -> None:
-        """Set the name of this node's own replica. Call it before any group is opened."""
+        """Set the name of this node's Raft replica (node plus data directory). Call it before any group is opened."""
         self.me = me
         self.version += 1
 
     def follow(self, present: Mapping[str, str]) -> None:
-        """Update the mapping from node to current replica, from the latest membership view.
+        """Update which Raft replica (node plus data directory) each node currently has, from the cluster's membership.
 
-        The entry for this node is ignored in favour of ``me``.
+        The entry for this node is ignored in favour of its own replica name, :attr:`me`.
         """
         if present != self._present:
             self._present = present
@@ -60,7 +60,10 @@ class Replicas:
         return tuple(map(self.at, nodes))
 
     def name(self, replica: str) -> str:
-        """Return the name under which a replica is shown: its node's name, unless that node now has another replica."""
+        """Return the display name of a Raft replica (a node plus one data directory).
+
+        That is the node's name, unless the node now has another directory; the name then matches no node.
+        """
         node = node_of(replica)
         if self.at(node) == replica:
             return node
@@ -68,7 +71,7 @@ class Replicas:
         return replica if MARKED in replica else replica + MARKED
 
     def shown(self, configuration: Configuration) -> Configuration:
-        """Return ``configuration`` with replica names translated to node names; see :meth:`name`."""
+        """Return a Raft configuration with each replica (node plus data directory) under its display :meth:`name`."""
         return Configuration(
             tuple(map(self.name, configuration.voters)),
             tuple(map(self.name, configuration.learners)),

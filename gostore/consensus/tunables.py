@@ -105,7 +105,7 @@ class RaftTunables:
             raise ValueError(f"append_entries_max is {self.append_entries_max}: it must be 1 to {APPEND_ENTRIES_MAX}")
 
     def within(self, message_size_bytes_max: int, record_size_bytes_max: int) -> Self:
-        """Return a copy whose size limits fit the given maximum message size and log record size.
+        """Return a copy of the Raft parameters whose size limits fit these maximum sizes of a message and log record.
 
         Every accepted entry must fit both. Otherwise it could not be sent to a follower, which would never catch up.
         """

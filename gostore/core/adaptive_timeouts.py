@@ -123,7 +123,10 @@ class Pace:
             self.delay_s = max(self._timers.value_s, self._answers.value_s)
 
     def stood_s(self, now_s: float) -> float:
-        """Return how long a request that was just read may have waited because this process was stalled."""
+        """Return how long a request that was just read may have waited because this process was stalled, e.g.
+
+        suspended.
+        """
         started_s, ended_s = self._stood
         return ended_s - started_s if now_s - ended_s < BACKLOG_S else 0.0
 

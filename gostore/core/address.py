@@ -8,7 +8,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, order=True)
 class Address:
-    """The host and ports of an RPC endpoint. Small frames go to its UDP port, large ones to its TCP port."""
+    """The host and ports of an RPC endpoint. Small messages go to its UDP port, large ones to its TCP port."""
 
     host: str
     tcp_port: int

@@ -1,8 +1,9 @@
 """The interfaces through which a node uses its environment: wall clock, randomness and disk.
 
-A pure core never sees these; it receives the time and random numbers as arguments. The asyncio services around the
-cores use them through :class:`gostore.env.Env`. The real implementations are in :mod:`gostore.env`, and the simulated
-ones in :mod:`gostore.sim`. Monotonic time needs no interface, because it is the event loop's ``loop.time()``.
+An I/O-free protocol state machine (a *core*) never sees these; it receives the time and random numbers as arguments.
+The asyncio services around the cores use them through :class:`gostore.env.Env`. The real implementations are in
+:mod:`gostore.env`, and the simulated ones in :mod:`gostore.sim`. Monotonic time needs no interface, because it is the
+event loop's ``loop.time()``.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ class ErrorWithGlossary(Exception):
         return [line] if line else []
 
     def _render_traceback_(self) -> list[str]:
-        """Render the traceback for IPython without GoStore's own frames, which the user does not need."""
+        """Render the traceback for IPython without GoStore's own stack frames, which the user does not need."""
         return render(self)
 
 
@@ -94,7 +94,10 @@ class NotOwner(GoStoreError):
 
 
 class Fenced(GoStoreError):
-    """The request belongs to an outdated epoch, term or generation. Refresh the view and try again."""
+    """The request belongs to an outdated epoch, term or generation.
+
+    Refresh the view of the membership and try again.
+    """
 
     code = "fenced"
 
@@ -175,7 +178,7 @@ class Compacted(GoStoreError):
 
 
 class WrongType(GoStoreError):
-    """The path does not fit the value, for example a name used as the index of an array."""
+    """A path into a nested value does not fit that value, for example a name used as the index of an array."""
 
     code = "wrong_type"
 

@@ -406,7 +406,7 @@ class Event:
 
     @property
     def category(self) -> str:
-        """The category of its kind: one of :data:`CATEGORIES`."""
+        """The category of this event's kind, such as ``message``: one of :data:`CATEGORIES`."""
         return KINDS[self.kind][0]
 
     def to_wire(self) -> list[Any]:

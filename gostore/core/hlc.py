@@ -17,7 +17,7 @@ DRIFT_MS_MAX = 60_000
 
 
 def stamp_wall_ms(stamp: int) -> int:
-    """Return the wall-clock part of a timestamp, in milliseconds since 1970."""
+    """Return the wall-clock part of a hybrid logical timestamp, in milliseconds since 1970."""
     return stamp >> LOGICAL_BITS
 
 
@@ -30,7 +30,7 @@ class HybridClock:
         self.last = 0
 
     def tick(self, wall_ms: int) -> int:
-        """Advance the clock and return the timestamp for a local event or a send."""
+        """Advance the hybrid logical clock and return the timestamp for a local event or a send."""
         physical = wall_ms << LOGICAL_BITS
         # A counter overflow carries into the milliseconds, which keeps the order but runs slightly ahead.
         self.last = physical if physical > self.last else self.last + 1
@@ -66,13 +66,13 @@ class NodeHybridClock(HybridClock):
         self._clock = clock
 
     def now(self) -> int:
-        """Return the current timestamp without advancing the clock; see :meth:`peek`."""
+        """Return the current hybrid logical timestamp without advancing the clock; see :meth:`peek`."""
         return self.peek(int(self._clock.wall_s() * 1000))
 
     def sent(self) -> int:
-        """Advance the clock and return the timestamp for an outgoing message; see :meth:`tick`."""
+        """Advance the hybrid logical clock and return the timestamp for an outgoing message; see :meth:`tick`."""
         return self.tick(int(self._clock.wall_s() * 1000))
 
     def received(self, remote: int) -> int:
-        """Merge the timestamp of an incoming message and return that of its receipt; see :meth:`merge`."""
+        """Advance the hybrid logical clock past an incoming message's timestamp, and return that of its receipt."""
         return self.merge(remote, int(self._clock.wall_s() * 1000))

@@ -1,9 +1,9 @@
-"""The key-value interface: the part of db that services (such as fs) and clients use.
+"""The key-value interface: the part of the database that clients and services (such as the file system) use.
 
-A container holds objects. An object has a key (a string; keys are sorted by code point, which is also the order of
-their UTF-8 bytes) and a nested value (null, boolean, integer, float, string, bytes, arrays, maps with string keys).
-Objects are distributed over shards. If a container has a ``separator``, the part of the key before the first separator
-determines the shard, so that all keys ``"<directory>/..."`` are stored together.
+A container, a named collection like a table, holds objects. An object has a key (a string; keys are sorted by code
+point, which is also the order of their UTF-8 bytes) and a nested value (null, boolean, integer, float, string, bytes,
+arrays, maps with string keys). Objects are distributed over shards. If a container has a ``separator``, the part of the
+key before the first separator determines the shard, so that all keys ``"<directory>/..."`` are stored together.
 
 Every object has a *version*: the index, in the log of its shard, of the commit that wrote it. Versions within a shard
 therefore only increase. Version 0 means that the object does not exist. Transactions are optimistic. The caller passes
@@ -101,7 +101,7 @@ def read_from_wire(wire: Any) -> Read:
 
 
 class Write(NamedTuple):
-    """One change of an object, or of a part of it if ``path`` is not empty.
+    """One change of a key-value object, or of a part of its nested value if ``path`` is not empty.
 
     ``set`` stores ``value`` and creates missing parents, ``delete`` removes what is there, if anything, and ``add``
     adds the number ``value`` to the current number (a missing one counts as 0). Paths are evaluated when the commit is
@@ -183,7 +183,7 @@ class RequestIds:
 
 @dataclass(frozen=True, slots=True)
 class VersionedValue:
-    """The result of a read: the value, the object's version (0 if it does not exist), and whether the path exists.
+    """The result of a read: the value, the object's version (0 if absent), and whether the requested part exists.
 
     ``shard`` and ``index`` identify the state that was read: that of this shard after this index of its log.
     """
@@ -205,7 +205,7 @@ class VersionedValue:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """An object in the result of a scan."""
+    """One key-value object in the result of a range scan."""
 
     key: str
     value: Value
@@ -247,7 +247,7 @@ class Page:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One object that a commit has written or deleted, as delivered by a watch (``gostore.client.watch``).
+    """One object that a commit has written or deleted, as delivered by a watch (a subscription to changes).
 
     ``version``: index of the commit in the log of ``shard``; it only increases within a shard. ``deleted``: whether the
     object was deleted; ``value`` is None then.
@@ -269,7 +269,7 @@ class CommitResult:
 
     @property
     def version(self) -> int:
-        """The version of the writes. If there are several shards, the highest one; 0 if nothing was written."""
+        """The version (log index) of the committed writes: the highest of all shards, or 0 if nothing was written."""
         return max(self.versions.values(), default=0)
 
     def to_wire(self) -> list[Any]:
@@ -283,9 +283,9 @@ class CommitResult:
 class KeyValue(Protocol):
     """The interface of the database, for services within a node (such as the file system) and for remote clients.
 
-    All methods raise ``NotFound`` for an unknown container, ``Unavailable`` (nothing happened) if a shard has no leader
-    in time, and ``Timeout`` (it may have happened) if no reply arrives. A ``timeout_s`` of None means the configured
-    timeout, or the time left for the call that is being served.
+    All methods raise ``NotFound`` for an unknown container (a named key-value collection), ``Unavailable`` (nothing
+    happened) if a shard has no leader in time, and ``Timeout`` (it may have happened) if no reply arrives. A
+    ``timeout_s`` of None means the configured timeout, or the time left for the call that is being served.
     """
 
     async def create_container(
@@ -310,7 +310,7 @@ class KeyValue(Protocol):
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
     ) -> VersionedValue:
-        """Read one object or a part of it. If it does not exist, ``version`` and ``found`` of the result say so.
+        """Read a key-value object or a part of it. If it is absent, ``version`` and ``found`` of the result say so.
 
         ``snapshot`` (shard -> index): read the state at this index. Raises ``Conflict`` if it is no longer kept.
         """
@@ -329,8 +329,8 @@ class KeyValue(Protocol):
     ) -> Page:
         """Return up to ``limit`` entries with ``prefix`` and ``start <= key < end``, sorted by key.
 
-        Reads a single shard if the prefix contains the container's separator, otherwise all shards. To continue, pass
-        ``start=page.next_start``.
+        Reads a single shard if the prefix contains the separator of the container (key-value collection), because the
+        key's part before it selects the shard; otherwise reads all shards. To continue, pass ``start=page.next_start``.
         """
         ...
 
@@ -373,8 +373,9 @@ class LocalKeyValue(KeyValue, Protocol):
     ) -> list[Rows | None]:
         """Scan several ``(prefix, start)`` ranges with one message per shard, and return a page for each.
 
-        Each prefix must contain the container's separator. ``limit`` applies to all entries together, but each shard
-        returns at least one. A result of None means that the range did not fit; request it again.
+        Each prefix must contain the separator of the container (key-value collection), so that its keys lie in one
+        shard. ``limit`` applies to all entries together, but each shard returns at least one. A result of None means
+        that the range did not fit; request it again.
         """
         ...
 

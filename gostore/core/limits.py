@@ -31,7 +31,10 @@ class Limits:
         return cls(*(int(wire[field.name]) for field in fields(cls)))
 
     def size_of(self, value: Value) -> int:
-        """Return a lower bound of a value's serialized size. Raises :class:`TooLarge` once it exceeds the limit."""
+        """Return a lower bound of a value's serialized size.
+
+        Raises :class:`TooLarge` once it exceeds the cluster's limit.
+        """
         size = size_at_least(value, self.value_size_bytes_max)
         if size > self.value_size_bytes_max:
             raise TooLarge(

@@ -1,4 +1,4 @@
-"""The model of a faulty network link: loss, delay, duplication, reordering and corruption of frames. Pure."""
+"""The model of a faulty network link: loss, delay, duplication, reordering and corruption of messages. Pure."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class LinkFault:
         )
 
     def plan(self, rng: Rng) -> list[float]:
-        """Decide the fate of one frame: return the delay of each copy that arrives, or an empty list if it is lost."""
+        """Decide a message's fate on a faulty link: return the delay of each copy that arrives, [] if it is lost."""
         if self.drop and rng.random() < self.drop:
             return []
         delays = [self.delay_s + (rng.uniform(0.0, self.jitter_s) if self.jitter_s else 0.0)]
@@ -122,7 +122,7 @@ def probability_of_either(a: float, b: float) -> float:
 
 
 def _corrupt_scalar(value: Any, rng: Rng) -> Any:
-    """Return a different value of the same type whose serialization is no longer."""
+    """Return a corrupted version of a scalar: a different value of the same type, whose serialization is not longer."""
     if isinstance(value, bool):
         return not value
     if isinstance(value, int):
@@ -136,7 +136,10 @@ def _corrupt_scalar(value: Any, rng: Rng) -> Any:
 
 
 def _replace_at(path: list[tuple[Any, Any]], value: Any) -> Any:
-    """Return a copy of a nested value with ``value`` at the end of ``path``, (container, key) pairs from the root."""
+    """Return a copy of a nested value in which the element at ``path`` is replaced by ``value``.
+
+    ``path`` has a (dict, list or tuple; key or index) pair for each level, starting at the root.
+    """
     for container, key in reversed(path):
         copy = dict(container) if isinstance(container, dict) else list(container)
         copy[key] = value
@@ -146,7 +149,7 @@ def _replace_at(path: list[tuple[Any, Any]], value: Any) -> Any:
 
 @lru_cache(maxsize=4096)
 def combine_faults(one: LinkFault, other: LinkFault) -> LinkFault:
-    """Return the sum of two faults, cached, because a fault on all links repeats the same addition for each link."""
+    """Return the combined effect of two link faults. It is cached, because many links often have the same faults."""
     return one + other
 
 

@@ -78,16 +78,18 @@ class PolicySource:
         return f"<policy {self.name}>"
 
     def place_of(self, line: int) -> tuple[int, int]:
-        """Map a line of the source to the user's (cell, line). The cell is 0 if there is only one cell or file.
+        """Map a line of the source sent to nodes to the user's (notebook cell, line).
 
-        Return (0, 0) if the origin is unknown, as for the dependencies in the prelude.
+        The cell is 0 if there is only one cell or file.
+
+        Return (0, 0) if the origin is unknown, as for the dependencies that precede the user's class.
         """
         places = self.places or ((1, 0, 0), (self.prelude + 1, 0, self.first_line))
         begin, cell, first = places[max(0, bisect_right(places, line, key=lambda excerpt: excerpt[0]) - 1)]
         return (cell, first + line - begin) if first and line >= begin else (0, 0)
 
     def place(self, line: int) -> str:
-        """Describe where the user sees a line of the source, such as "cell 3, line 7", or return "" if unknown."""
+        """Return where the user wrote a line of the source sent to nodes, like "cell 3, line 7", or "" if unknown."""
         cell, number = self.place_of(line)
         return "" if not number else f"cell {cell}, line {number}" if cell else f"line {number}"
 

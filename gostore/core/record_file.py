@@ -47,7 +47,7 @@ class RecordFileWriter:
         self._record(["header", facts])
 
     def _seal(self, *totals: int) -> None:
-        """Write the end record with the record count, ``totals`` and the digest. The caller must sync the file."""
+        """Write the final record: the record count, ``totals`` and the file's hash. The caller must sync the file."""
         self._record(["end", self.records, *totals, self._digest.digest()])
 
     def _record(self, record: list[Any]) -> None:
@@ -64,8 +64,8 @@ class RecordFileWriter:
 class RecordFileReader:
     """Base class for reading and verifying a checksummed record file.
 
-    ``facts`` holds the header's contents, and ``name`` identifies the file in errors. Opening and reading raise
-    ``Corrupt`` for a damaged or truncated file, and ``NotSupported`` for another format version.
+    ``facts`` holds the contents of the file's first record, and ``name`` identifies the file in errors. Opening and
+    reading raise ``Corrupt`` for a damaged or truncated file, and ``NotSupported`` for another format version.
     """
 
     magic: ClassVar[bytes]
@@ -114,11 +114,14 @@ class RecordFileReader:
         return record
 
     def _before_next(self) -> bytes:
-        """Return the digest of all bytes read so far. If the end record comes next, it must contain this value."""
+        """Return the hash of all bytes read so far.
+
+        If the file's final record comes next, it must contain this hash.
+        """
         return self._digest.digest()
 
     def _check_end(self, actual: list[Any], expected: list[Any]) -> None:
-        """Verify the end record and that nothing follows it. Raises ``Corrupt``.
+        """Verify the file's final record and that nothing follows it. Raises ``Corrupt``.
 
         ``actual`` is the record without its kind. It must consist of the record count followed by ``expected``.
         """

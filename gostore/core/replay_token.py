@@ -35,12 +35,15 @@ _HEAD_CHARACTERS: Final = 1024
 
 
 def text_of(data: bytes, prefix: str) -> str:
-    """Encode data as a token: the prefix, followed by the compressed data in URL-safe base64."""
+    """Encode data as a replay token that users can copy: the prefix, then the compressed data in URL-safe base64."""
     return prefix + base64.urlsafe_b64encode(zlib.compress(data, 9)).decode().rstrip("=")
 
 
 def data_of(text: str, prefix: str, size_bytes_max: int) -> bytes:
-    """Decode a token. Raises ``ValueError`` if it is damaged or incomplete, or holds more than ``size_bytes_max``."""
+    """Return the data in a replay token, the copyable text that reproduces a run.
+
+    Raises ``ValueError`` if it is damaged or incomplete, or holds more than ``size_bytes_max``.
+    """
     body = text.removeprefix(prefix)
     decompressor = zlib.decompressobj()
     try:
@@ -71,7 +74,10 @@ def kind_of(text: str) -> TokenKind | None:
 
 
 def reject_other_kinds(text: str, *expected: TokenKind) -> None:
-    """Raise :class:`BadRequest` if the text is a token of an unexpected kind. The message says how to use it."""
+    """Raise :class:`BadRequest` if the text is a replay token of an unexpected kind.
+
+    A replay token is a copyable text that reproduces a run. The message says how to use this one.
+    """
     kind = kind_of(text)
     if kind is not None and kind not in expected:
         raise BadRequest(f"the token {text.strip()[:24]}... describes {_USAGE[kind]}")

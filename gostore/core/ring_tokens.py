@@ -12,7 +12,7 @@ hash_key: Final[Callable[[bytes], int]] = xxh3_64_intdigest
 
 
 def token_of(key: bytes) -> int:
-    """Return the ring token of a key: its unseeded 64-bit xxh3 hash."""
+    """Return a key's position (token) on the consistent-hashing ring: its unseeded 64-bit xxh3 hash."""
     return hash_key(key)
 
 

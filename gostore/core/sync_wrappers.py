@@ -1,4 +1,4 @@
-"""Blocking ``_sync`` wrappers for the public coroutines of handles, so that notebooks, scripts and REPLs can use them.
+"""Blocking ``_sync`` wrappers for the coroutines of user-facing API objects, for notebooks, scripts and REPLs.
 
 Inspired by ipyparallel's ``_async.py``, with two differences. First, each wrapper (a *twin*) is declared explicitly
 below its coroutine, so that type checkers and editors see its signature:

@@ -23,7 +23,7 @@ def chain_of(error: BaseException) -> list[BaseException]:
 
 
 def render(error: BaseException) -> list[str]:
-    """Return the traceback lines that IPython prints for ``error``, without GoStore's frames except for ``%tb``."""
+    """Return IPython's traceback lines for ``error``, without GoStore's stack frames except for ``%tb``."""
     traces = [(chained, chained.__traceback__) for chained in chain_of(error)]
     try:
         if sys.exc_info()[1] is error:  # otherwise the caller is %tb
@@ -38,14 +38,14 @@ def render(error: BaseException) -> list[str]:
 
 
 def hide_internal_frames(error: BaseException) -> None:
-    """Make IPython hide GoStore's frames for ``error`` if user code raised it. Other errors are left unchanged."""
+    """Make IPython hide GoStore's stack frames for ``error`` if user code raised it. Other errors are unchanged."""
     owners = [owner for frame in _frames(error.__traceback__) if (owner := _owner(frame)) != "library"]
     if "IPython" in sys.modules and owners[-1:] == ["user"] and not hasattr(error, "_render_traceback_"):
         vars(error)["_render_traceback_"] = MethodType(render, error)
 
 
 def _folded(trace: TracebackType | None) -> TracebackType | None:
-    """Return a copy of a traceback without GoStore's frames and those of the libraries that GoStore called."""
+    """Return a copy of a traceback without the stack frames of GoStore and of the libraries that it called."""
     visible: list[TracebackType] = []
     hidden = False
     for frame in _frames(trace):

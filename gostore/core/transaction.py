@@ -84,8 +84,8 @@ class Transaction:
     async def get(self, container: str, key: str, path: Sequence[str | int] = (), default: Value = None) -> Value:
         """Return the value of an object or of a path inside it, or ``default``. The caller may modify the result.
 
-        Raises ``WrongType``, ``NotFound`` (unknown container) or ``Conflict`` (the snapshot is no longer available;
-        retry the transaction).
+        Raises ``WrongType``, ``NotFound`` (unknown container, i.e. key-value collection) or ``Conflict`` (the snapshot
+        is no longer available; retry the transaction).
         """
         self._check_open()
         accessors = _accessors(path)
@@ -137,7 +137,7 @@ class Transaction:
         return entries[:limit]
 
     async def _read(self, container: str, key: str) -> VersionedValue:
-        """Return the whole object from the snapshot and add it to the read set. Each object is fetched only once."""
+        """Return an object from the transaction's snapshot and add it to the read set. It is fetched only once."""
         _check_strings(container=container, key=key)
         stored = self._seen.get((container, key))
         if stored is None:
@@ -182,18 +182,21 @@ class Transaction:
     # writing
 
     def set(self, container: str, key: str, value: Value, path: Sequence[str | int] = ()) -> None:
-        """Store ``value`` as the object, or at a path within it. Missing parents within the object are created."""
+        """Store ``value`` under ``key`` at commit, or at a path in the nested value, creating missing parents."""
         limits: Limits = getattr(self._store, "limits", WIDEST)
         size = limits.size_of(value)  # check this first: the steps below take time proportional to the size
         check_value(value)
         self._write(Write("set", container, key, private_copy(value), _accessors(path)), size)
 
     def delete(self, container: str, key: str, path: Sequence[str | int] = ()) -> None:
-        """Delete the object, or the value at a path within it. It need not exist."""
+        """Delete the object ``key`` at commit, or only the part at a path in its nested value. It need not exist."""
         self._write(Write("delete", container, key, None, _accessors(path)))
 
     def add(self, container: str, key: str, amount: float, path: Sequence[str | int] = ()) -> None:
-        """Add to the number at a path; a missing one counts as 0. Transactions that only add never conflict."""
+        """Add to the number at a path in an object's nested value, at commit. A missing number counts as 0.
+
+        Transactions that only add never conflict.
+        """
         check_value(amount)
         self._write(Write("add", container, key, amount, _accessors(path)))
 
@@ -230,7 +233,7 @@ class Transaction:
         return await self._store.commit(self.reads, self.writes, timeout_s=timeout_s)
 
     def abort(self) -> None:
-        """Discard the writes."""
+        """Abort the transaction and discard its buffered writes."""
         self._finished = True
 
     def _check_open(self) -> None:

@@ -28,14 +28,17 @@ BLOCK_STEPS_MAX = 1024
 
 @dataclass(frozen=True, slots=True)
 class Variable:
-    """A reference to a variable of a transaction block, or to a path inside its value."""
+    """A reference to a variable, or a path in it, of a transaction block (operations that a node runs atomically)."""
 
     name: str
     path: tuple[str | int, ...] = ()
 
 
 def var(name: str, *path: str | int) -> Variable:
-    """Refer to a variable of a block. ``var("a", "x", 0)`` means the value at ``.x[0]`` in the variable ``a``."""
+    """Refer to a variable of a transaction block, a list of operations that a node runs as one transaction.
+
+    ``var("a", "x", 0)`` means the value at ``.x[0]`` in the variable ``a``.
+    """
     return Variable(name, path)
 
 
@@ -46,11 +49,11 @@ class Block:
         self._steps: list[list[Any]] = []
 
     def let(self, variable: str, value: Value | Variable) -> Self:
-        """Set a variable."""
+        """Add a step to this server-side transaction that sets a variable."""
         return self._add("let", variable, _operand(value))
 
     def get(self, variable: str, container: str, key: str | Variable, path: Sequence[str | int] = ()) -> Self:
-        """Read an object, or a path inside it, into a variable. The variable is null if nothing is there."""
+        """Add a transaction step that reads an object, or a path inside it, into a variable (null if absent)."""
         return self._add("get", variable, container, _operand(key), list(path))
 
     def set(self, container: str, key: str | Variable, value: Value | Variable, path: Sequence[str | int] = ()) -> Self:
@@ -65,7 +68,7 @@ class Block:
         return self._add("delete", container, _operand(key), list(path))
 
     def result(self, *variables: str) -> Self:
-        """Make the block return the values of these variables, in this order. A later call replaces an earlier one."""
+        """Make the transaction return these variables' values, in this order. A later call replaces an earlier one."""
         return self._add("return", list(variables))
 
     def _add(self, *step: Any) -> Self:
@@ -84,7 +87,9 @@ def _operand(value: Value | Variable) -> list[Any]:
 
 
 async def run_block(transaction: Transaction, steps: Sequence[Any]) -> list[Value]:
-    """Execute a serialized :class:`Block` in ``transaction`` and return its results. The caller commits.
+    """Execute a serialized list of operations (:class:`Block`) in ``transaction`` and return its results.
+
+    The caller commits.
 
     Raises ``BadRequest``, naming the step, if a step is malformed or uses a variable that was never set.
     """

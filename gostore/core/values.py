@@ -68,7 +68,7 @@ def describe_path(path: Path) -> str:
 
 
 def check_path(path: Path) -> None:
-    """Raise ``BadRequest`` if the path is too long or has an array index out of range."""
+    """Raise ``BadRequest`` if a path into a nested value is too long or has an array index out of range."""
     if len(path) > DEPTH_MAX:
         raise BadRequest(f"a path of {len(path)} accessors; at most {DEPTH_MAX} are allowed")
     for part in path:
@@ -83,7 +83,10 @@ def _wrong(met: Value, path: Path, depth: int) -> WrongType:
 
 
 def get_at(root: Value, path: Path) -> Value:
-    """Return the value at ``path``, or :data:`MISSING`. Raises ``WrongType`` if an accessor meets the wrong type."""
+    """Return the part of a nested value at ``path`` (map keys and array indices), or :data:`MISSING`.
+
+    Raises ``WrongType`` if a key or index meets a value of the wrong type.
+    """
     value = root
     for depth, part in enumerate(path):
         if value is None:
@@ -102,7 +105,7 @@ def get_at(root: Value, path: Path) -> Value:
 
 
 def _parent(root: Value, path: Path) -> tuple[Value, dict[str, Value] | list[Value]]:
-    """Create the missing parents along ``path``. Return the (possibly new) root and the innermost map or array."""
+    """Create a nested value's missing parents along ``path``. Return the (maybe new) root and the innermost parent."""
     holder: list[Value] = [root]  # wrapped, so that the root can be replaced like any other element
     accessor: int | str = 0
     container: Any = holder
@@ -139,7 +142,7 @@ def padding(root: Value, path: Path) -> int:
 
 
 def set_at(root: Value, path: Path, value: Value) -> Value:
-    """Store ``value`` at ``path`` and return the root. ``root`` is modified in place, so pass a private copy."""
+    """Store ``value`` at ``path`` in the nested value ``root`` and return the root. It is modified, so pass a copy."""
     if not path:
         return value
     root, container = _parent(root, path)
@@ -148,7 +151,7 @@ def set_at(root: Value, path: Path, value: Value) -> Value:
 
 
 def delete_at(root: Value, path: Path) -> Value:
-    """Delete the value at ``path``, if any, in place, and return the root. Later array items move forward."""
+    """Delete a nested value's part at ``path``, if any, in place, and return the root. Later array items move up."""
     if not path:
         return None
     container = get_at(root, path[:-1])

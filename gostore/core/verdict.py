@@ -1,4 +1,4 @@
-"""The three outcomes of every check, and the record of what a check has covered.
+"""The three outcomes of every correctness check (holds, violated, inconclusive), and the record of its coverage.
 
 A property *holds* only if it was evaluated, within the stated bounds, on something that could have violated it. A check
 that was cut off, that saw no completed operation, that never evaluated its property, or whose nodes died of an
@@ -26,7 +26,7 @@ USAGE_STATUS: Final = 2
 
 @dataclass(frozen=True, slots=True)
 class CheckCoverage:
-    """A record of what a check has covered; it is the attribute ``checked`` of every result.
+    """A record of the coverage of a correctness check; it is the attribute ``checked`` of every result.
 
     ``properties`` names the properties that were evaluated at least once. ``bounds`` holds the limits within which the
     outcome applies, such as ``{"nodes": 3, "crashes": 0}``. ``seen`` counts what the check examined, such as
@@ -81,5 +81,5 @@ class Verdict:
 
 
 def outcome_of(violation: object, reason: str) -> CheckOutcome:
-    """Return the outcome of a check from its violation, if any, and from the reason why it is incomplete, if any."""
+    """Return a check's outcome: violated if it found a violation, inconclusive if ``reason`` is set, else holds."""
     return VIOLATED if violation else INCONCLUSIVE if reason else HOLDS

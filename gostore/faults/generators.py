@@ -1,4 +1,4 @@
-"""Random fault generators: they choose faults from a seed and inject them through a :class:`Nemesis`.
+"""Random fault generators: they choose faults from a seed and inject them through a :class:`Nemesis` (an injector).
 
 - :func:`draw` generates a whole schedule in advance, for ``gostore sim``.
 - :class:`AlternatingFaults` switches each kind of fault on and off at random intervals, for ``gostore test``.
@@ -62,11 +62,11 @@ OFF_S_MIN: Final = 0.01
 
 
 def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[Step]:
-    """Generate a random schedule whose faults all end within ``seconds``.
+    """Generate a random fault schedule whose faults all end within ``seconds``.
 
-    Each schedule enables a random subset of the profile's kinds of fault (swarm testing: Groce et al., ISSTA 2012),
-    because some failures need the *absence* of other faults. At most a minority of the nodes is down (killed, without
-    power or paused) at a time. Raises :class:`BadRequest` for an unknown profile.
+    Each schedule enables a random subset of the kinds of fault in ``profile``, a named set of them (swarm testing:
+    Groce et al., ISSTA 2012), because some failures need the *absence* of other faults. At most a minority of the nodes
+    is down (killed, without power or paused) at a time. Raises :class:`BadRequest` for an unknown profile.
     """
     if profile not in PROFILES:
         raise BadRequest(f"faults = {profile!r}: there is no such profile; there are {', '.join(PROFILES)}")
@@ -116,7 +116,7 @@ def _arguments(rng: Rng, kind: str, nodes: Sequence[str], down: Sequence[str]) -
 
 
 def check_alternating_kinds(words: Iterable[str]) -> tuple[str, ...]:
-    """Return the kinds of fault as a tuple. Raises :class:`BadRequest` if one is not in :data:`ALTERNATING_KINDS`."""
+    """Return the kinds of fault as a tuple. Raises :class:`BadRequest` if one cannot be switched on and off."""
     kinds = tuple(words)
     if unknown := [kind for kind in kinds if kind not in ALTERNATING_KINDS]:
         raise BadRequest(f"faults: there is no {unknown[0]!r}; there are {', '.join(ALTERNATING_KINDS)}")
@@ -138,7 +138,7 @@ class AlternatingFaults:
         self.done = 0
 
     async def run(self, seconds: float) -> None:
-        """Alternate the faults for ``seconds`` from now, then heal the network."""
+        """Repeatedly inject and undo each kind of fault for ``seconds`` from now, then heal the network."""
         async with asyncio.TaskGroup() as group:
             for kind in self._kinds:
                 group.create_task(self._alternate(kind, Random(self._rng.getrandbits(64)), seconds))
@@ -202,7 +202,10 @@ def random_partition(rng: Random, nodes: Sequence[str]) -> list[tuple[list[str],
 
 
 def _ring(nodes: list[str]) -> list[tuple[list[str], ...]]:
-    """Return the cuts that leave each node connected to just enough of its ring neighbours to form a majority."""
+    """Return the network cuts, as pairs of node lists, that leave each node a different majority.
+
+    The nodes are arranged in a circle, and each stays connected to just enough of its neighbours.
+    """
     reach = (len(nodes) // 2 + 1) // 2
     cuts: list[tuple[list[str], ...]] = []
     for index, node in enumerate(nodes):
@@ -218,7 +221,7 @@ def _ring(nodes: list[str]) -> list[tuple[list[str], ...]]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Allowed:
-    """The fault model of a lab: the faults that its text allows. A run picks one value from each sequence.
+    """The fault model of a lab exercise: the faults that its text allows. A run picks one value from each sequence.
 
     ``loss`` and ``twice`` are the probabilities that a message is lost or duplicated. ``slow_s`` is the maximum delay
     of every message. ``late_s`` is the maximum delay of a few messages, which others overtake. ``off`` limits the nodes
@@ -250,7 +253,7 @@ class StepwiseFaults(ABC):
         self._partitions: list[Injection] = []
 
     async def begin(self) -> None:
-        """Choose the network and disk conditions that last for the whole run."""
+        """Inject the randomly chosen message loss, duplication, delays and slow disks that last for the whole run."""
         allowed, inject, choose = self._allowed, self._nemesis.inject, self._rng.choice
         loss, duplication, slow_s = choose(allowed.loss), choose(allowed.twice), choose(allowed.slow_s)
         self._set_late(choose(allowed.late_s))
@@ -266,7 +269,7 @@ class StepwiseFaults(ABC):
                     await inject("slow_disk", node=node, sync_s=sync_s)
 
     async def strike(self) -> None:
-        """At random, cut or restore the power of one node, and create or heal one partition."""
+        """At random, if the fault model allows it, cut or restore one node's power and create or heal one partition."""
         rng, allowed = self._rng, self._allowed
         if allowed.off:
             if rng.random() < 0.4 and len(self.dead) < allowed.off:

@@ -253,7 +253,7 @@ class Faults(SyncTwins, ABC):
     heal_sync = sync_twin(heal)
 
     async def cover_new_nodes(self) -> None:
-        """Extend the active faults on "all nodes" to the nodes that have joined. The cluster calls this itself."""
+        """Extend the network faults that apply to all nodes to the nodes that joined since. The cluster calls this."""
         missing = [
             (covered, link, effect)
             for links, effect, covered in self._rules.values()
@@ -363,14 +363,17 @@ class Faults(SyncTwins, ABC):
             self._publish(kind, {"node": name, **arguments})
 
     def _why_not(self, kind: str) -> str:
-        """Return the reason why this backend cannot inject the fault ``kind``. Subclasses may suggest a remedy."""
+        """Return the reason why this type of cluster cannot inject the fault ``kind``.
+
+        Subclasses may suggest a remedy.
+        """
         return "this kind of cluster cannot inject that fault"
 
     # Primitives of a backend. It also defines a coroutine function (_kill, _skew, ...) for each node fault it supports.
 
     @abstractmethod
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
-        """Set the combined fault of each of these links from now on. ``NO_FAULT`` makes a link healthy."""
+        """Set the combined fault of each of these network links from now on. ``NO_FAULT`` makes a link healthy."""
 
     def _check(self, word: str, name: str) -> None:
         """Raise :class:`BadRequest` if the fault ``word`` does not apply to the node, as when killing a dead node."""

@@ -44,7 +44,7 @@ class Step:
 
 
 def check_schedule(schedule: Sequence[Step], nodes: Collection[str]) -> None:
-    """Validate a schedule. Raises :class:`BadRequest` for a step with an unknown fault, node or argument."""
+    """Validate a fault schedule. Raises :class:`BadRequest` for a step with an unknown fault, node or argument."""
     for step in schedule:
         try:
             _check_step(step, nodes)
@@ -69,7 +69,7 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
 
 
 class FaultTarget(Protocol):
-    """The part of a cluster's interface that a nemesis needs."""
+    """The part of a cluster's interface that a nemesis (which injects faults and undoes them) needs."""
 
     @property
     def faults(self) -> Faults: ...
@@ -82,7 +82,7 @@ class FaultTarget(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Injection:
-    """A fault that a nemesis has injected, with the details needed to undo it.
+    """A fault that has been injected into a cluster, with the details needed to undo it.
 
     ``links`` is the handle of a network fault, and None for a fault of a node.
     """
@@ -109,7 +109,9 @@ class Nemesis:
         """The number of injected faults of each kind."""
 
     async def inject(self, kind: str, *groups: Sequence[str], **arguments: Any) -> Injection:
-        """Call the method ``kind`` of the cluster's :class:`Faults`. ``groups`` are the sides of a partition.
+        """Inject the fault ``kind``, such as ``"kill"``, and return the record with which it can be undone.
+
+        ``groups`` are the sides of a partition.
 
         Raises :class:`BadRequest` if the node's state does not allow the fault, for example because it is already down.
         """
@@ -136,7 +138,7 @@ class Nemesis:
             await faults.copy_disks(False)
 
     async def run(self, seconds: float) -> None:
-        """Run the schedule for ``seconds`` from now, then heal all faults."""
+        """Inject and undo the scheduled faults for ``seconds`` from now, then heal all faults."""
         loop = asyncio.get_running_loop()
         start_s = loop.time()
         events = [(step.at_s, index, True) for index, step in enumerate(self._schedule)]

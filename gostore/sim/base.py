@@ -35,7 +35,10 @@ class SimOptions:
     hashed: bool = True
 
     def world(self) -> World:
-        """Create a :class:`World` with these options. Raises :class:`~gostore.core.errors.ConfigError` if invalid."""
+        """Create the simulation (:class:`World`) that these options describe.
+
+        Raises :class:`~gostore.core.errors.ConfigError` if they are invalid.
+        """
         check_number("timeout_s", self.timeout_s)
         check_world(self.seed, self.net, self.processor, self.trace_sink, self.virtual_s_max, self.callbacks_max)
         world = World(self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed)
@@ -55,7 +58,7 @@ class ProcessRecord(Protocol):
 class SimulatedCluster(Cluster):
     """Base class of simulated clusters. It kills, pauses and resumes the processes of the nodes.
 
-    ``sim`` is the cluster's own :class:`World`, which holds the virtual clock, the trace and the network.
+    ``sim`` is the cluster's own simulation (:class:`World`), which holds the virtual clock, the trace and the network.
     """
 
     world = "simulation"
@@ -70,7 +73,7 @@ class SimulatedCluster(Cluster):
 
     @abstractmethod
     def _of(self, name: str) -> ProcessRecord:
-        """Return this cluster's record of the node ``name``."""
+        """Return the simulated cluster's record of the node ``name``, which holds the state of its process."""
 
     @property
     def seed(self) -> int | str:

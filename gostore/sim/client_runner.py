@@ -42,8 +42,7 @@ This is enough for the result to pass through a few nested awaits.
 
 
 class SimRunner:
-    """A :class:`~gostore.core.sync_wrappers.Runner` that runs coroutines inside a simulation, which it references
-    weakly.
+    """Runs the coroutines of user-facing API objects inside a simulation, which it references weakly.
 
     Each run raises :class:`LimitError` after ``virtual_s_max`` seconds of virtual time or ``callbacks_max`` callbacks.
     The seed and the virtual time are added to errors that the caller can correct.
@@ -127,7 +126,10 @@ class SimRunner:
         return determinism_guard.current_scheduler() is self._scheduler
 
     def _begin(self, coroutine: Coroutine[Any, Any, Any]) -> SimTask | None:
-        """Start the coroutine as a task on the client machine. Return the task, or None if the simulation is closed."""
+        """Start the coroutine as a task on the simulated client.
+
+        Return the task, or None if the simulation is closed.
+        """
         world = self._world()
         if world is None or self._scheduler.dead:
             return None

@@ -1,8 +1,8 @@
-"""Simulated clusters whose nodes run the whole store.
+"""Simulated clusters whose nodes run the whole store (membership, database and file system).
 
-The nodes run the same code as real ones, inside a :class:`~gostore.sim.world.World`. Because everything is in this
-process, the testbed reads the state of the nodes directly. A status, a snapshot or an event therefore costs the cluster
-no message and no time, and observing a run does not change it.
+The nodes run the same code as real ones, inside a simulation (:class:`~gostore.sim.world.World`). Because everything is
+in this process, the cluster object reads the state of the nodes directly. A status, a snapshot or an event therefore
+costs the cluster no message and no time, and observing a run does not change it.
 """
 
 from __future__ import annotations
@@ -61,9 +61,9 @@ def _serialized_copy(event: Event) -> Event:
 
 
 class Machine:
-    """The testbed's record of one simulated store node: its settings, its process state and its main coroutine.
+    """A simulated cluster's record of one storage node: its settings, its process state and its main coroutine.
 
-    The simulation holds this record, so the record must not keep the testbed alive.
+    The simulation holds this record, so the record must not keep the cluster object alive.
     """
 
     def __init__(self, name: str, settings: Mapping[str, Any], configure: Callable[[Machine], NodeConfig]) -> None:
@@ -116,7 +116,7 @@ class Machine:
 
 
 class SimCluster(SimulatedCluster, Testbed):
-    """A simulated cluster whose nodes run the whole store. :func:`gostore.sim.simulate` creates it."""
+    """A simulated cluster whose nodes run the database and file system. :func:`gostore.sim.simulate` creates it."""
 
     faults: SimFaults
     heard = frozenset({"member", "policy_failed", "policy_installed"})
@@ -240,14 +240,14 @@ class SimCluster(SimulatedCluster, Testbed):
             self._listen(node, categories, rate)
 
     async def _follow(self, name: str) -> None:
-        """Do nothing: :meth:`_on_start` already subscribes to a node's events before the node publishes any."""
+        """Do nothing, because a simulated node's events are subscribed to at its start, before it publishes any."""
 
     async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_a_s: float) -> bool:
         self._listen(self.sim.node(name), categories, messages_a_s)
         return True
 
     def watch_client(self) -> None:
-        """Collect the message events of the testbed's own client too, including the replies that it receives."""
+        """Also record the ``send`` and ``recv`` events of the simulated client machine, from which the user calls."""
         self._listen(self.sim.client(), ("message",), -1.0)
 
     def _listen(self, node: SimNode, categories: Sequence[str], messages_a_s: float) -> None:
@@ -346,7 +346,7 @@ class SimCluster(SimulatedCluster, Testbed):
     def can_spare(self, name: str) -> bool:
         """Return whether the node can lose its disk without data loss.
 
-        That is the case if the other nodes hold a majority of every Raft group and a copy of every chunk.
+        That is the case if the other nodes hold a majority of every Raft group and a copy of every file chunk.
         """
         apps = {other: machine.app for other, machine in self._machines.items() if machine.app is not None}
         return can_spare(name, apps, self.sim.nodes)

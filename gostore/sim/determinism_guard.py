@@ -86,7 +86,7 @@ def forbid(what: str) -> NoReturn:
 
 @contextmanager
 def installed(world: Scheduler) -> Iterator[None]:
-    """Apply the determinism guard to the calling thread while it runs the scheduler ``world``."""
+    """Replace real time and forbid nondeterministic calls in this thread while it runs the scheduler ``world``."""
     thread = get_ident()
     with _lock:
         if not _worlds:
@@ -106,7 +106,7 @@ def installed(world: Scheduler) -> Iterator[None]:
 
 @contextmanager
 def suspended() -> Iterator[None]:
-    """Suspend the determinism guard for the calling thread, for real input and output such as a progress bar."""
+    """Let a simulation's thread use real time, threads and sockets again, for example for a progress bar."""
     thread = get_ident()
     world = _worlds.pop(thread, None)
     try:

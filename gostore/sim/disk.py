@@ -61,7 +61,7 @@ class _PendingChanges(Generic[_Change]):
         self.number += 1
 
     def take(self, number: int) -> list[_Change]:
-        """Remove and return the pending changes whose sequence numbers are below ``number``."""
+        """Remove and return the unsynced disk changes whose sequence numbers are below ``number``."""
         count = max(0, number - self.number + len(self.changes))
         taken, self.changes = self.changes[:count], self.changes[count:]
         return taken
@@ -302,7 +302,7 @@ class SimDisk:
         self._busy_until = 0.0
 
     def stall(self) -> None:
-        """Block all syncs until :meth:`resume` is called."""
+        """Block all syncs of this simulated disk until :meth:`resume` is called."""
         if self._stalled is None:
             self._stalled = []
 
@@ -531,7 +531,7 @@ def _nothing(_: int, size: int) -> int:
 
 
 class _PrefixSurvival:
-    """The survival rule that keeps the unsynced bytes before a random offset in the file and loses the rest."""
+    """A simulated power cut's rule that keeps the unsynced bytes before a random file offset and loses the rest."""
 
     def __init__(self, changes: list[_Write], rng: Rng) -> None:
         begin = min(offset for offset, _ in changes)
@@ -543,7 +543,7 @@ class _PrefixSurvival:
 
 
 class _MixedSurvival:
-    """The survival rule that independently loses, keeps or tears each unsynced fragment."""
+    """A simulated power cut's rule that independently loses, keeps or tears each sector of the unsynced writes."""
 
     def __init__(self, rng: Rng) -> None:
         self._rng = rng

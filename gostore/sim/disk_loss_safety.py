@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def can_spare(name: str, apps: Mapping[str, Node], nodes: Mapping[str, SimNode]) -> bool:
-    """Return whether a majority of every Raft group, and an intact copy of every chunk, survive the loss of a disk.
+    """Return whether a majority of every Raft group, and an intact copy of every file chunk, survive a disk's loss.
 
     ``name`` is the node that would lose its disk. ``apps`` holds the latest process of each node, running or not, and
     ``nodes`` holds their machines.
@@ -41,7 +41,7 @@ def can_spare(name: str, apps: Mapping[str, Node], nodes: Mapping[str, SimNode])
 
 
 def intact_chunks(disk: SimDisk) -> set[str]:
-    """Return the keys of the chunks that are fully synced on ``disk`` and match their SHA-256 hash."""
+    """Return the keys of the file chunks that are fully synced on ``disk`` and match their SHA-256 hash."""
     files = {key: f"blobs/{fan}/{key}" for fan in disk.listdir("blobs") for key in disk.listdir(f"blobs/{fan}")}
     return {key for key, file in files.items() if hashlib.sha256(disk.safe_bytes(file) or b"").hexdigest() == key}
 

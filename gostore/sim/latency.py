@@ -33,7 +33,7 @@ EXPECTED: Final = (
 
 
 def latency_of(given: Any) -> Draw:
-    """Convert the ``latency`` argument of ``gs.simulate`` to a sampling function.
+    """Convert the ``latency`` argument of ``gs.simulate`` to a function that samples the delay of a message.
 
     Raises :class:`ConfigError` if ``given`` has none of the forms that :data:`EXPECTED` lists.
     """
@@ -110,7 +110,7 @@ def _regions(table: Mapping[Any, Any]) -> Draw:
     shared = [name for name in names if not _NODE.fullmatch(name)] or names
 
     def region_of(node: str) -> str:
-        """Return the node's region: the one with the node's name, or else one assigned round-robin by node number."""
+        """Return a node's region in a latency table: the one with its name, or else round-robin by node number."""
         region = region_by_node.get(node)
         if region is None:
             digits = node[len(node.rstrip("0123456789")) :]

@@ -67,7 +67,7 @@ class Link:
         self.plain = self.sigma > 0 and not (self.loss or self.duplicate or self.reorder or self.cut)
 
     def under(self, fault: LinkFault) -> Link:
-        """Return a copy of this link with ``fault`` applied. Only this method maps faults to link parameters."""
+        """Return a copy of this network link with ``fault`` applied. Only this method maps faults to its fields."""
         return dataclasses.replace(
             self,
             delay_s=self.delay_s + fault.delay_s,
@@ -115,7 +115,7 @@ class Links:
         self.special[source, target] = link
 
     def clear(self, source: str | None = None, target: str | None = None) -> None:
-        """Reset links to the default: those from ``source`` and to ``target``, where None matches any node."""
+        """Reset the network links from ``source`` to ``target`` to the default parameters. None matches any node."""
         if source is not None and target is not None:
             self.special.pop((source, target), None)
             return

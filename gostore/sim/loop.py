@@ -110,7 +110,7 @@ class SimFuture(asyncio.Future[Any]):
 
 
 class SimLoop(asyncio.AbstractEventLoop):
-    """The event loop of one incarnation of one simulated node. A restarted node gets a new loop.
+    """The event loop of one process of a simulated node, on virtual time. A restarted node gets a new loop.
 
     ``name`` and ``index`` identify the loop in traces, ``host`` is its machine in the network, and ``clock`` is its
     wall clock.
@@ -217,7 +217,7 @@ class SimLoop(asyncio.AbstractEventLoop):
             self.post(timer)
 
     def post(self, handle: SimHandle) -> None:
-        """Submit a callback from the simulator, such as a timer or a packet. It runs as soon as the CPU is free."""
+        """Submit a callback from the simulator, such as a timer or a packet. It runs once the node's CPU is free."""
         if self._armed:
             (self._held if self.dead else self._ready).append(handle)
             return
@@ -238,14 +238,14 @@ class SimLoop(asyncio.AbstractEventLoop):
         self.scheduler.at(self._free_at, self._spin, self._token)
 
     def _wait_for_turn(self, draw: Callable[[], float]) -> None:
-        """Delay the node by ``draw()`` seconds and start a new time slice, if it was idle or its slice is used up."""
+        """Simulate CPU contention: a node that was idle or has used up its time slice waits ``draw()`` seconds."""
         now = self.scheduler.now
         if self._free_at < now or self._free_at >= self._slice_ends_at:
             self._free_at = max(self._free_at, now) + draw()
             self._slice_ends_at = self._free_at + SLICE_S
 
     def _spin(self, token: int) -> None:
-        """Handle a wake-up from the scheduler: run the ready callbacks, unless it is stale or the loop is stopped."""
+        """Run a simulated node's ready callbacks on a scheduler wake-up, unless it is stale or the node stopped."""
         if token == self._token and not self.paused and not self.dead:
             if self._ready:
                 self._run(self._ready.popleft())
@@ -253,9 +253,9 @@ class SimLoop(asyncio.AbstractEventLoop):
                 self._armed = False
 
     def _run(self, handle: SimHandle) -> None:  # noqa: PLR0912  # splitting it would be slower
-        """Run ``handle`` and then the ready callbacks, until none is left or another event is due first.
+        """Run ``handle`` and then the ready callbacks, until none is left or another simulated event is due.
 
-        Each callback runs at the virtual time at which the CPU becomes free.
+        Each callback runs at the virtual time at which the node's simulated CPU becomes free.
         """
         # This loop takes a tenth of a simulation's run time, so it avoids repeated lookups and calls.
         scheduler, ready, token = self.scheduler, self._ready, self._token
@@ -363,12 +363,15 @@ class SimLoop(asyncio.AbstractEventLoop):
 
     @property
     def unfinished(self) -> bool:
-        """Whether the loop may hold suspended coroutines: it has an unfinished task, or objects kept for a crash."""
+        """Whether this simulated loop may hold suspended coroutines: it has an unfinished task or retained objects.
+
+        Objects are retained so that their finalizers do not run after a simulated crash.
+        """
         return bool(self._held) or any(not task.done() for task in self._tasks)
 
     @property
     def ready(self) -> int:
-        """The number of callbacks that are waiting for the CPU."""
+        """The number of callbacks that are waiting for this simulated node's CPU."""
         return len(self._ready)
 
     def sweep(self) -> None:
@@ -401,7 +404,7 @@ class SimLoop(asyncio.AbstractEventLoop):
                 self._armed = False
 
     def crash(self) -> None:
-        """Stop the loop permanently. None of its code runs again, not even a ``finally`` block."""
+        """Crash the simulated node's event loop. None of its code runs again, not even a ``finally`` block."""
         if not self.dead:
             self.dead = self._armed = True
             self._token += 1

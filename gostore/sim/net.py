@@ -352,7 +352,10 @@ class Network:
     # -- network faults, addressed by node name
 
     def cut(self, sources: Iterable[str], targets: Iterable[str]) -> None:
-        """Drop all packets from each of the sources to each of the targets. The opposite direction is not affected."""
+        """Drop all packets from each source host to each target host from now on.
+
+        The opposite direction still works.
+        """
         targets = list(targets)
         for source in sources:
             for target in targets:
@@ -368,7 +371,7 @@ class Network:
                 self.cut(other, side)
 
     def heal(self) -> None:
-        """Reset every link to the default, which removes all network faults."""
+        """Reset every simulated link to its default parameters, which removes all network faults."""
         self.links.clear()
 
     def reset(self, one: str, other: str) -> int:

@@ -8,8 +8,8 @@ cluster.
 Packets are encrypted only if the trace is hashed (:class:`~gostore.sim.trace.Trace`), because the hash covers their
 bytes. Otherwise a datagram consists of zeros, and a stream is not encrypted (:class:`_SimNullCipher`).
 
-Sender and receiver can share a frame safely, because it consists of bytes and numbers. Only request frames are modified
-after sending, for retransmission, so those are copied.
+Sender and receiver can share a frame (one RPC message) safely, because it consists of bytes and numbers. Only request
+frames are modified after sending, for retransmission, so those are copied.
 """
 
 from __future__ import annotations

@@ -73,7 +73,7 @@ class InFlightSimRequest:
 
 
 class _Runner(SimRunner):
-    """A runner that limits the nodes' memory and CPU time, because they share this process with other code."""
+    """Runs a simulation with limits on the nodes' memory and CPU time, as they share this process with other code."""
 
     def __init__(self, bounds: ResourceLimits, world: World, **limits: Any) -> None:
         super().__init__(world, **limits)
@@ -300,8 +300,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def perform(self, schedule: Schedule) -> None:
         """Send the requests and inject the faults of a schedule, each at its time.
 
-        An example is ``found.schedule`` from :func:`gostore.explore`. A request that gets no reply is not an error. All
-        faults are healed at the end. Raises :class:`BadRequest` for an invalid schedule.
+        An example is the ``schedule`` of a counterexample from :func:`gostore.explore`. A request that gets no reply is
+        not an error. All faults are healed at the end. Raises :class:`BadRequest` for an invalid schedule.
         """
         await perform(self, read_schedule(schedule))
 
@@ -334,7 +334,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
         """Return the user's protocol code for a starting node, wrapped so that its inputs are logged for replay.
 
-        ``life`` is the node's incarnation.
+        ``life`` is the node's incarnation (start count).
         """
         if len(self._places) > NOTED_NODES_MAX:
             self._stop_noting()
@@ -397,7 +397,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return replies
 
     def apps(self) -> dict[str, Any]:
-        """Return the instances of the user's class, by node name. Read them, but do not modify them.
+        """Return the instances of the user's protocol class, by node name. Read them, but do not modify them.
 
         The result covers the running nodes, and the nodes that crashed with an exception in the class.
         """
@@ -406,7 +406,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return {name: running.get(name, failed.get(name)) for name in self._places if name in running or name in failed}
 
     def running_apps(self) -> dict[str, Any]:
-        """Return the instances of the user's class on the running nodes, by name. Invariants are checked on these."""
+        """Return the running nodes' instances of the user's protocol class, by name.
+
+        Invariants are checked on these.
+        """
         return {
             name: record.driver.core.app
             for name, record in self._places.items()
@@ -440,14 +443,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self._last_request
 
     def open_requests(self) -> dict[int, int]:
-        """Map the number of each request that still awaits a reply to the number of its operation in the history."""
+        """Map the number of each unanswered client request to its operation's number in the recorded client history."""
         return {number: request.operation for number, request in self._asked.items()}
 
     def always(self, function: Callable[[Mapping[str, Any]], object]) -> None:
         """Check an invariant by calling ``function(apps)`` after every callback of a node.
 
-        As for ``gs.check``, the function returns a description of the violation, or None. A violation or an exception
-        stops the run, and is raised by the call that was advancing the simulation.
+        ``apps`` maps each running node's name to its instance of the user's protocol class. As for ``gs.check``, the
+        function returns a description of the violation, or None. A violation or an exception stops the run, and is
+        raised by the call that was advancing the simulation.
         """
         self._watchers.append(function)
         for record in self._places.values():
@@ -455,7 +459,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 record.wire.watch()
 
     def after_callback(self, node: str, app: Any, seq: int) -> bool:
-        """Record a node's attributes and check the invariants after one of its callbacks.
+        """Record the attributes of a node's protocol instance and check the invariants after one of its callbacks.
 
         ``seq`` is the sequence number of the node's latest event. Return whether to call this method after the next
         callback too.

@@ -40,7 +40,7 @@ _pack: Final = msgpack.Packer(autoreset=True).pack
 
 @dataclass(slots=True, eq=False)
 class ProtocolNodeRecord:
-    """The cluster's record of one protocol node. It is kept across the node's restarts."""
+    """A simulated cluster's record of one node that runs the user's protocol class. It outlives restarts."""
 
     name: str
     program: Runnable
@@ -98,7 +98,7 @@ class MessageRouting:
 
 
 class _Events(Events, MessageStamper):
-    """The event bus of one protocol node, whose only subscriber is the journal.
+    """The event bus of a node that runs the user's protocol. Its only subscriber is the cluster's event log.
 
     For speed, it timestamps a message and records the message's event in one step.
     """
@@ -133,7 +133,7 @@ class _Events(Events, MessageStamper):
 class Process:
     """The main coroutine function of a node that runs the user's protocol, for :meth:`World.add_node`.
 
-    Each call connects a new incarnation of the node to the simulator (:class:`NodeWire`) and starts it.
+    Each call connects a new process of the node to the simulator (:class:`NodeWire`) and starts it.
     """
 
     def __init__(self, cluster: weakref.ref[SimProtocolCluster], place: ProtocolNodeRecord) -> None:
@@ -192,7 +192,7 @@ class NodeWire:
         )  # fmt: skip
 
     def watch(self) -> None:
-        """Have the cluster record this node's attributes and check invariants after each of the node's callbacks.
+        """Record the attributes of this node's protocol instance and check invariants after each of its callbacks.
 
         This continues until the cluster's ``after_callback`` returns False.
         """
@@ -287,7 +287,7 @@ class NodeWire:
 
 
 def deliver(target: Host, source: Host, data: bytes) -> None:
-    """Deliver a message from a :class:`MessageCarrier` to the node on ``target``. Drop it if that node is down."""
+    """Deliver a message from a non-datagram transport to the node on the host ``target``, unless that node is down."""
     process = target.sockets.get((socket.SOCK_DGRAM, target.address, PORT))
     if process is not None:
         process.receive(data, (source.address, PORT))

@@ -167,18 +167,18 @@ class Scheduler:
             self.cancelled = 0
 
     def fail(self, error: BaseException) -> None:
-        """Stop after the running callback and make :meth:`drive` raise ``error``. Only the first error is kept."""
+        """Stop the simulation after the running callback and make :meth:`drive` raise ``error``; the first one wins."""
         if self.failure is None and not self.dead:
             self.failure = error
             self.halt()
 
     def halt(self) -> None:
-        """Make :meth:`drive` return after the running callback."""
+        """Stop advancing the simulation: make :meth:`drive` return after the running callback."""
         self.halted = True
         self.count_stop = 0
 
     def check(self) -> None:
-        """Evaluate the predicate of :meth:`drive` and halt if it holds. The loops call this after every callback."""
+        """Evaluate the simulation's stop condition and halt if it holds. Event loops call this after every callback."""
         assert self.predicate is not None
         try:
             if self.predicate():

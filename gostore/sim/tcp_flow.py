@@ -81,7 +81,7 @@ class Flow:
         return self.net.config.window_bytes - (self.sent_bytes - self.read_bytes)
 
     def send(self, data: bytes, fin: bool = False) -> None:
-        """Send a segment. It is delivered in order, even if it is lost and retransmitted."""
+        """Send a simulated TCP segment. It is delivered in order, even if it is lost and retransmitted."""
         if self.dead:
             return
         self.sent_bytes += len(data)
@@ -216,7 +216,7 @@ class Flow:
                 self.net.scheduler.at(until_s, self._watch)
 
     def read(self) -> None:
-        """Acknowledge the bytes that the receiver has read, which reopens the window. If the link is down, retry."""
+        """Acknowledge the bytes that the receiver has read, which reopens the TCP window. Retry if the link is down."""
         if self._passes(reverse=True):
             self._acknowledge()
         else:
@@ -239,7 +239,7 @@ class Flow:
     # -- reset
 
     def reset(self) -> None:
-        """Send RST to ``target``. A lost reset is not retransmitted."""
+        """Send a TCP RST to the receiving end of this connection. A lost reset is not retransmitted."""
         self.dead = True
         scheduler, host = self.net.scheduler, self.source.host
         if self.local:

@@ -91,7 +91,10 @@ class SimStream(asyncio.Transport):
 
     @staticmethod
     def pair(net: Network, client: tuple[SimLoop, SocketAddress], server: tuple[SimLoop, SocketAddress]) -> SimStream:
-        """Create both ends of a connection and return the client's. Its ``outgoing.target`` is the server's end."""
+        """Create both ends of a simulated TCP connection and return the client's.
+
+        Its ``outgoing.target`` is the server's end.
+        """
         near = SimStream(client[0], client[0].host, client[1], server[1])
         far = SimStream(server[0], server[0].host, server[1], client[1])
         near.outgoing = far.incoming = Flow(net, near, far)

@@ -52,12 +52,15 @@ class Trace:
         return self.callbacks + self.messages + self._others
 
     def show_callback(self, time_s: float, node: int, callback: object) -> None:
-        """Pass the sink, if any, a line for a callback that is about to run on the node with index ``node``."""
+        """Write a line to the simulation's debug trace, if any, for a callback about to run on node number ``node``."""
         if self.sink is not None:
             self.sink(f"{time_s:.9f} n{node} call {_name(callback)}")
 
     def message(self, time_s: float, kind: bytes, source: int, target: int, data: bytes) -> None:
-        """Record a network event. ``kind`` is a one-byte code, and ``source`` and ``target`` are host indices."""
+        """Record a packet's delivery or loss in the simulation's trace.
+
+        ``kind`` is a one-byte code, and ``source`` and ``target`` are host indices.
+        """
         self.messages += 1
         buffer = self.buffer
         if buffer is not None:
@@ -70,7 +73,7 @@ class Trace:
             self.sink(f"{time_s:.9f} {kind.decode()} h{source}->h{target} {len(data)} bytes {digest}")
 
     def add(self, time_s: float, text: str) -> None:
-        """Record a line of text for a fault, or for anything else that must be equal in two identical runs."""
+        """Add a line to the simulation's trace, for a fault or anything else that must be equal in identical runs."""
         self._others += 1
         data = text.encode("utf-8", "surrogatepass")
         if self.buffer is not None:
@@ -81,14 +84,17 @@ class Trace:
             self.sink(f"{time_s:.9f} # {text}")
 
     def flush(self) -> None:
-        """Hash the buffered entries and clear the buffer. The scheduler calls this periodically to bound memory."""
+        """Hash and clear the simulation trace's buffered entries.
+
+        The scheduler calls this regularly to bound memory.
+        """
         if self.buffer is not None:
             self._hash.update(self.buffer)
             self.buffer.clear()
 
     @property
     def sha256(self) -> str:
-        """The hexadecimal hash of all entries so far, or an empty string if hashing is off."""
+        """The hexadecimal hash of the simulation's trace so far, or an empty string if hashing is off."""
         self.flush()
         return self._hash.hexdigest() if self.hashed else ""
 

@@ -232,7 +232,7 @@ class World:
         return counts | {f"dropped, {reason}": count for reason, count in sorted(self.net.drops.items())}
 
     def rng(self, purpose: str) -> Any:
-        """Return a seeded random generator for a harness, such as a nemesis. The same purpose gives the same stream."""
+        """Return a seeded random generator for test code, such as a fault injector. Each ``purpose`` has one stream."""
         return self.scheduler.rng(f"harness:{purpose}")
 
     # -- machines
@@ -257,7 +257,10 @@ class World:
         return node
 
     def client(self, name: str = CLIENT) -> SimNode:
-        """Return the client machine, creating it on first use. It has no main process, and its CPU time is free."""
+        """Return the simulated machine that runs the user's calls, creating it on first use.
+
+        It has no main process, and its CPU time is free.
+        """
         return self.nodes.get(name) or self.add_node(name, processor=Processor(0.0, 0.0))
 
     # -- machine faults; network faults are methods of ``net``
@@ -438,7 +441,7 @@ def check_world(seed: Any, net: Any, processor: Any, trace_sink: Any, virtual_s_
 
 
 def run(main: Callable[[World], Coroutine[Any, Any, T]], seed: int | str = 0, **options: Any) -> T:
-    """Run ``main(world)`` on the client machine of a new :class:`World`, close it, and return the result."""
+    """Run ``main(world)`` on the client machine of a new simulation, close that, and return the result."""
     with World(seed, **options) as world:
         return world.run(main(world))
 
