@@ -93,7 +93,7 @@ def _case(rates: dict[tuple[str, int, str], list[float]], peer: str, clients: in
 
 
 def measure(store: BenchStore, operation: str, clients: int) -> dict[str, float]:
-    """Run one load against a store, and return ``rate`` (operations per second), ``p50_ms`` and ``p99_ms``.
+    """Run one workload against a store, and return ``rate`` (operations per second), ``p50_ms`` and ``p99_ms``.
 
     The latencies are the worst among the client processes. For puts, ``syncs`` is the number of syncs per put, if the
     store reports it.
@@ -114,7 +114,7 @@ def measure(store: BenchStore, operation: str, clients: int) -> dict[str, float]
 
 @contextmanager
 def _loads(store: BenchStore, operation: str, clients: int, processes: int) -> Iterator[list[subprocess.Popen[str]]]:
-    """Start the client processes for one load, and yield them once they are connected."""
+    """Start the load generator processes for one benchmark run, and yield them once they are connected to the store."""
     with ExitStack() as stack:
         started = []
         for at in store.specs(processes):

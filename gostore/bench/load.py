@@ -27,7 +27,10 @@ from gostore.bench.store_adapters import CLIENTS, Spec
 
 
 async def closed_loop(spec: Spec, say: Callable[[Any], None], hear: Callable[[], Awaitable[None]]) -> None:
-    """Run the load that ``spec`` describes. ``say`` outputs a report, and ``hear`` waits for the signal to go on."""
+    """Run the benchmark workload ``spec`` against a store, with one request in flight per client.
+
+    ``say`` outputs a report, and ``hear`` waits for the signal to go on.
+    """
     target = CLIENTS[spec["kind"]](spec)
     await target.open()
     say({})
@@ -63,7 +66,7 @@ async def closed_loop(spec: Spec, say: Callable[[Any], None], hear: Callable[[],
 
 
 def main() -> None:
-    """Run the specification in the first argument."""
+    """Run the load generator with the workload that the first command-line argument describes in JSON."""
     import uvloop
 
     async def hear() -> None:

@@ -62,7 +62,10 @@ async def _build_log(directory: Path, entries: int) -> None:
 
 
 async def _recover(directory: Path, entries: int) -> float:
-    """Open the log and return the seconds until all entries are applied and the replica serves."""
+    """Restart a Raft replica from its log in ``directory``, and return the seconds until it serves again.
+
+    This includes applying all entries.
+    """
     env, machine = real_env("n1", directory), BareShardMachine()
     started_s = time.perf_counter()
     wal = await Wal.open(env, StorageConfig())

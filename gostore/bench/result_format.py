@@ -11,7 +11,7 @@ Case = dict[str, Any]
 
 
 def check_peers(peers: Iterable[str], known: Collection[str]) -> None:
-    """Raise ``BadRequest`` if a system named with ``--vs`` is not in ``known``."""
+    """Raise ``BadRequest`` if a system to compare with (option ``--vs``) is not among the ``known`` ones."""
     for peer in peers:
         if peer not in known:
             raise BadRequest(f"--vs {peer}: unknown peer; known are {', '.join(known)}")
@@ -27,7 +27,7 @@ def case(
     digits: int | None = None,
     less_is_better: bool = False,
 ) -> Case:
-    """Build one result row of a benchmark. A ``ratio`` above 1 means that GoStore is better than the peer.
+    """Build one result row of a benchmark. A ``ratio`` above 1 means that GoStore is better than the compared system.
 
     Values are rounded to ``digits`` decimal places, or to integers if it is None.
     """

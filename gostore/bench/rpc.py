@@ -100,10 +100,10 @@ def _rounded(result: Result) -> Result:
 
 
 def measure(kind: str, load: Load) -> Result:
-    """Run one load with the library ``kind``, and return ``rate`` (calls per second), ``p50_ms`` and ``p99_ms``.
+    """Benchmark the RPC library ``kind``, and return ``rate`` (calls per second), ``p50_ms`` and ``p99_ms``.
 
-    The result also has ``memory_mb`` and ``processor_us`` for both processes together. The latter is the CPU time per
-    call, which depends less on other load on the machine.
+    The result also has ``memory_mb`` and ``processor_us`` for the client and server processes together. The latter is
+    the CPU time per call, which depends less on other load on the machine.
     """
     import psutil
 

@@ -277,14 +277,14 @@ LIBRARIES: Final[dict[str, Callable[[], Library]]] = {
 
 
 async def serve(kind: str) -> None:
-    """Run the echo server of the library ``kind``, print its port, and serve until the process is killed."""
+    """Run the echo server of the RPC library ``kind``, print its port, and serve until the process is killed."""
     library = LIBRARIES[kind]()
     print(json.dumps({"port": await library.serve()}), flush=True)
     await asyncio.Event().wait()
 
 
 async def load(kind: str, spec: Spec) -> None:
-    """Call the server at ``port`` for ``seconds``, print the result, and wait to be killed."""
+    """Send echo calls to the benchmark server at ``port`` for ``seconds``, print the result, and wait to be killed."""
     library, size = LIBRARIES[kind](), spec["size"]
     await library.connect(spec["port"])
     payload: Any = "x" * size if kind == "aiorpcx" else os.urandom(size)
@@ -310,7 +310,7 @@ async def load(kind: str, spec: Spec) -> None:
 
 
 def main() -> None:
-    """Run the server or the client that the arguments name."""
+    """Run the RPC benchmark's echo server or its client, as the command-line arguments select."""
     import uvloop
 
     role, kind = sys.argv[1:3]

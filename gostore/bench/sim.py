@@ -109,7 +109,7 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
 
 
 def full_cases(progress: Callable[[str], None]) -> list[Case]:
-    """Run the slow cases: memory growth over many seeds, and the CPU cost of a cluster with many members."""
+    """Run the slow simulator benchmarks: memory growth over many seeds, and the CPU cost of a large cluster."""
     # Measure this first: memory freed by a thousand members would stay in the allocator and hide any growth.
     growth_mb = memory_growth_mb(MEMORY_SEEDS, progress)
     ready_s, idle_s = members_idle(MEMBERS, "lan")
@@ -234,7 +234,7 @@ class PingProtocol:
 def protocol_rate(*, graded: bool = False) -> float:
     """Return the messages of a user protocol simulated per CPU second.
 
-    With ``graded``, the trace hash and the input log are disabled, as in a lab.
+    With ``graded``, the trace hash and the input log are disabled, as when a student's exercise is graded.
     """
     with simulate(ASKERS, protocol=PingProtocol, seed=1, hashed=not graded) as cluster:
         if graded:
@@ -316,7 +316,7 @@ def members_idle(count: int, profile: str) -> tuple[float, float]:
 
 
 def memory_growth_mb(seeds: int, progress: Callable[[str], None]) -> float:
-    """Return how much the process's memory grows, in MB, over ``seeds`` short runs after a warm-up."""
+    """Return how much the process's memory grows, in MB, over ``seeds`` short simulations after a warm-up."""
     before = 0.0
     for seed in range(WARM_UP_SEEDS + seeds):
         if seed == WARM_UP_SEEDS:

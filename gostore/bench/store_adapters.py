@@ -26,10 +26,10 @@ CONTAINER: Final = "bench"
 
 
 class BenchStore(Protocol):
-    """A running store under test.
+    """A running data store that the database benchmark measures.
 
-    ``processes`` is the number of processes among which many clients are divided. ``specs(processes)`` returns the
-    connection details for each client process.
+    ``processes`` is the number of load generator processes among which many clients are divided. ``specs(processes)``
+    returns the connection details for each client process.
     """
 
     name: str

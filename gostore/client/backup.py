@@ -132,7 +132,11 @@ async def backup(
 async def _fill_draft(
     connection: Connection, wanted: tuple[str, ...] | None, draft: BinaryIO, target: Path
 ) -> dict[str, Any]:
-    """Write the backup into the temporary file and return its statistics. Restart if a node loses the snapshot."""
+    """Write a backup into the temporary file ``draft`` and return its statistics.
+
+    If a node loses its part of the database snapshot, the backup restarts. Raises ``Unavailable`` after
+    :data:`ATTEMPTS_MAX` attempts.
+    """
     last: GoStoreError | None = None
     for attempt in range(ATTEMPTS_MAX):
         if attempt:
@@ -280,7 +284,7 @@ async def restore(
 
 
 def _verify(file: BinaryIO, name: str) -> tuple[dict[str, Any], int]:
-    """Verify a whole backup file, and return its header fields and its number of objects.
+    """Verify a whole backup file, and return the fields of its first record (the header) and its number of objects.
 
     Raises ``Corrupt`` if the file is damaged or incomplete.
     """
@@ -460,7 +464,10 @@ def _target(path: str | os.PathLike[str]) -> Path:
 
 @contextmanager
 def _file_errors(path: Path | str, what: str) -> Iterator[None]:
-    """Convert an ``OSError`` in the block into a ``ConfigError``. ``what`` is ``"written"`` or ``"read"``."""
+    """Convert an ``OSError`` on the backup file within the block into a ``ConfigError``.
+
+    ``what`` completes the error message: it is ``"written"`` or ``"read"``.
+    """
     try:
         yield
     except OSError as error:
@@ -486,7 +493,7 @@ def _open_private(path: str, flags: int) -> int:
 
 
 def _discard(draft: BinaryIO) -> None:
-    """Close and delete the temporary file. Does nothing if it has been renamed to the target."""
+    """Close and delete a backup's temporary file, ignoring errors. A file already renamed to its final name stays."""
     with suppress(OSError):
         draft.close()  # Closing retries a failed flush, so it can raise again.
     with suppress(OSError):
@@ -499,6 +506,9 @@ def _open(path: str) -> BinaryIO:
 
 
 def _read_pages(reader: Reader, name: str) -> Iterator[tuple[int, list[list[Any]]]]:
-    """Yield the pages of :meth:`Reader.rows`, converting an ``OSError`` into a ``ConfigError``."""
+    """Yield the pages of rows in a backup file, converting an ``OSError`` into a ``ConfigError``.
+
+    See :meth:`Reader.rows`.
+    """
     with _file_errors(name, "read"):
         yield from reader.rows()

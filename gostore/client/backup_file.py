@@ -28,7 +28,7 @@ class Writer(RecordFileWriter):
     def rows(self, container: int, rows: list[list[Any]]) -> None:
         """Append a page of rows, ``[[key, packed value], ...]``, of one container (a key-value collection).
 
-        The container is given by its index in the header's list of containers.
+        The container is given by its index in the list of containers at the start of the backup file.
         """
         self._record(["rows", container, rows])
         self.objects += len(rows)

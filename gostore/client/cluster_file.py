@@ -23,6 +23,8 @@ RECORD_VERSION = 1
 def read_record(root: Path) -> dict[str, Any] | None:
     """Return the content of ``cluster.json`` in ``root``, or None if there is no such file.
 
+    That file holds a cluster's name, secret, settings and node addresses.
+
     Raises :class:`ConfigError` if the file is unreadable, damaged or of another version.
     """
     file = root / RECORD
@@ -41,7 +43,10 @@ def read_record(root: Path) -> dict[str, Any] | None:
 
 
 def write_record(root: Path, record: dict[str, Any], *, durable: bool) -> None:
-    """Replace ``cluster.json`` atomically. With ``durable``, sync it so that it survives a power failure."""
+    """Atomically replace ``cluster.json``, the file with a cluster's name, secret, settings and node addresses.
+
+    With ``durable``, the file is synced, so that it survives a power failure.
+    """
     draft = root / f"{RECORD}.new"
     descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as file:

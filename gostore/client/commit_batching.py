@@ -40,7 +40,7 @@ Answers = list[Any]
 
 
 class _CommitBatch:
-    """The serialized transactions of one request, with a future for the outcome of each."""
+    """A batch of serialized transactions to commit with one request, with a future for the outcome of each."""
 
     __slots__ = ("answers", "items", "size")
 

@@ -93,14 +93,17 @@ class NodeNotJoined(Unavailable):
 
 
 class NoDisk:
-    """A placeholder for the disk in a client's environment. Clients have no disk, so every access raises."""
+    """A placeholder for the disk in a client's runtime environment. Clients have no disk, so every access raises."""
 
     def __getattr__(self, name: str) -> Any:
         raise AssertionError(f"a client has no disk (asked for {name})")
 
 
 def client_env() -> Env:
-    """Create the environment for a client's endpoint, with a random name so that nodes can tell clients apart."""
+    """Create the runtime environment (clock, random source, logger) of a client's RPC endpoint.
+
+    The environment has a random name, so that nodes can tell clients apart.
+    """
     name = f"client-{secrets.token_hex(6)}"
     log = logging.getLogger(f"gostore.{name}")
     return Env(name, RealClock(), real_rng(), cast(Disk, NoDisk()), log, aes=has_aes())
@@ -164,7 +167,7 @@ class Connection:
         return self.members.get(name)
 
     async def open(self) -> None:
-        """Start the endpoint. Raises :class:`ConfigError`."""
+        """Start the connection's RPC endpoint, so that it can send calls. Raises :class:`ConfigError`."""
         await self.endpoint.start()
 
     async def close(self) -> None:
@@ -217,7 +220,7 @@ class Connection:
             await asyncio.gather(*running, return_exceptions=True)
 
     def learn(self, status: Mapping[str, Any]) -> None:
-        """Update the known members and the cluster's size limits from a node's status report.
+        """Update the known members and the cluster's size limits for data from a node's status report.
 
         Members that have left are removed.
         """
@@ -245,11 +248,11 @@ class Connection:
     # calls
 
     async def _send(self, to: str | Address, service: str, function: str, *args: Any, **options: Any) -> Reply:
-        """Send one request, like :meth:`.Endpoint.call`. Raises :class:`NodeNotJoined` if a built-in service is not up
-        yet.
+        """Send one RPC request to a node and return the reply, like :meth:`.Endpoint.call`.
 
-        ``UnknownService`` is not retried. As the final error of a write, it would hide that an earlier attempt may have
-        taken effect.
+        Raises :class:`NodeNotJoined` instead of ``UnknownService`` if a built-in service is not up yet.
+        ``UnknownService`` is not retried, and as the final error of a write it would hide that an earlier attempt may
+        have taken effect.
         """
         try:
             return await self.endpoint.call(to, service, function, *args, **options)
@@ -411,7 +414,8 @@ class Connection:
     def _final_error(self, last: GoStoreError | None, all_definite: bool) -> GoStoreError:
         """Return the error to raise once all attempts have failed.
 
-        This is the last error, or a ``Timeout`` if that error is definite but an earlier attempt may have taken effect.
+        This is the last error, or a ``Timeout`` if that error is definite (its attempt had no effect) but an earlier
+        attempt may have taken effect.
         """
         if last is None:
             return Unreachable("no member of the cluster is known")
@@ -479,7 +483,7 @@ class Connection:
         self._shunned.pop(node, None)
 
     def leader(self, container: str, key: str) -> str | None:
-        """Return the cached leader of the object's shard, which should be tried first, or None if any node will do."""
+        """Return the cached leader of the shard that holds ``key``, to be tried first, or None if any node will do."""
         return None if self._routes is None else self._routes.leader(container, key)
 
     def _order(self, first: str | None = None) -> list[str]:

@@ -128,7 +128,7 @@ class FsHandle(SyncTwins):
         meta: Mapping[str, str] | None = None,
         keep: int | None = None,
     ) -> Header:
-        """Write a whole file atomically and return its header. Missing parent directories are created.
+        """Write a whole file atomically and return its metadata (header). Missing parent directories are created.
 
         ``content``: bytes; text, stored as UTF-8; a ``pathlib.Path`` of a local file; or an open binary file. ``type``:
         MIME type; by default guessed from the name. ``if_match``: an ``etag``; write only if the file still has it,
@@ -153,7 +153,7 @@ class FsHandle(SyncTwins):
     write_sync = sync_twin(write)
 
     async def append(self, path: str, content: Content, *, via: str | None = None) -> Header:
-        """Append to a file atomically and return its header. A missing file is created.
+        """Append to a file atomically and return its metadata (header). A missing file is created.
 
         Several clients may append concurrently: each content appears exactly once and is not interleaved with others.
         """
@@ -162,7 +162,7 @@ class FsHandle(SyncTwins):
     append_sync = sync_twin(append)
 
     async def write_at(self, path: str, offset: int, content: Content, *, via: str | None = None) -> Header:
-        """Replace the bytes from ``offset`` on, atomically, and return the header.
+        """Overwrite a file's bytes from ``offset`` on, atomically, and return its new metadata (header).
 
         The rest of the file is unchanged. If ``offset`` is beyond the end, the gap is filled with zeros.
         """
@@ -171,7 +171,7 @@ class FsHandle(SyncTwins):
     write_at_sync = sync_twin(write_at)
 
     async def truncate(self, path: str, size: int = 0, *, via: str | None = None) -> Header:
-        """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its header."""
+        """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its new metadata (header)."""
         return await self._patch(path, size, True, b"", via, if_match="*")
 
     truncate_sync = sync_twin(truncate)
@@ -196,7 +196,9 @@ class FsHandle(SyncTwins):
         local: bool = False,
         via: str | None = None,
     ) -> bytes:
-        """Read ``size`` bytes from ``offset`` on (None: up to the end). Returns fewer if the file ends before.
+        """Read ``size`` bytes of a file from ``offset`` on (None: up to the end).
+
+        Returns fewer if the file ends before.
 
         ``version``: read this version; raises :class:`Conflict` if the file has a newer one and this one was not kept.
         ``local``: read only from the node ``via``; raises :class:`NotFound` if it holds no replica.
@@ -232,10 +234,12 @@ class FsHandle(SyncTwins):
         via: str | None = None,
         known: Header | None = None,
     ) -> AsyncGenerator[tuple[Header, bytes | memoryview], None]:
-        """Yield ``(header, data)`` for consecutive ranges of a file. The first read determines the size and version.
+        """Yield ``(file metadata, data)`` for consecutive byte ranges of a file.
+
+        The first read determines the size and version.
 
         All ranges come from the same content, even if the file has grown since. Raises :class:`Conflict` if it was
-        replaced. ``known``: the header from an earlier read, to continue reading the same content.
+        replaced. ``known``: the metadata from an earlier read, to continue reading the same content.
         """
         if size is not None and size < 0:
             raise BadRequest(f"size = {size}: expected 0 or more, or None to read to the end")
@@ -270,7 +274,10 @@ class FsHandle(SyncTwins):
                 yield header, piece
 
     async def _read_more(self, path: str, offset: int, size: int, known: Header) -> bytes:
-        """Read a range of the content that the header ``known`` describes. Raises :class:`Conflict` if it is gone."""
+        """Read a byte range of the file content that ``known``, the metadata from an earlier read, describes.
+
+        Raises :class:`Conflict` if that content is gone.
+        """
         return await _concatenate(self._pieces(path, offset, size, known["version"], known=known))
 
     _read_more_sync = sync_twin(_read_more)
@@ -350,7 +357,7 @@ class FsHandle(SyncTwins):
     delete_sync = sync_twin(delete)
 
     async def move(self, path: str, target: str, *, overwrite: bool = False, if_match: str = "") -> Header:
-        """Move or rename a file or a directory with its content, atomically. Returns its header.
+        """Move or rename a file or a directory with its content, atomically. Returns its metadata (header).
 
         Missing parent directories are created. Raises :class:`AlreadyExists` if ``target`` exists, unless ``overwrite``
         is set and both are files.
@@ -363,7 +370,7 @@ class FsHandle(SyncTwins):
     move_sync = sync_twin(move)
 
     async def copy(self, path: str, target: str, *, recursive: bool = False, overwrite: bool = False) -> Header:
-        """Copy a file without transferring its data. Returns the header of the copy.
+        """Copy a file without transferring its data. Returns the metadata (header) of the copy.
 
         ``recursive``: also copy a directory with its content, file by file. Raises the same errors as :meth:`move`.
         """
@@ -383,7 +390,10 @@ class FsHandle(SyncTwins):
         keep: int | None = None,
         if_match: str = "",
     ) -> Header:
-        """Change the header: MIME type, permission bits, your own metadata, or the number of versions to keep."""
+        """Change a file's MIME type, permission bits, user-defined metadata, or number of versions to keep.
+
+        Returns the file's new metadata (header).
+        """
         options = write_options(if_match=if_match, mode=mode, meta=dict(meta) if meta is not None else None, keep=keep)
         return dict(await self._ask("update", stored_path(path), type, options, repeatable=False))
 
@@ -392,7 +402,9 @@ class FsHandle(SyncTwins):
     # versions
 
     async def versions(self, path: str) -> builtins.list[Header]:
-        """Return the headers of all retained versions, newest first. Read one with ``read(path, version=...)``.
+        """Return the metadata (header) of each retained version of a file, newest first.
+
+        Read one with ``read(path, version=...)``.
 
         Previous versions are retained if the file's ``keep`` (see :meth:`write` and :meth:`update`) or the setting
         ``fs.versions_kept`` asks for it.
@@ -402,7 +414,7 @@ class FsHandle(SyncTwins):
     versions_sync = sync_twin(versions)
 
     async def restore(self, path: str, version: int) -> Header:
-        """Make a previous version the current one and return its new header.
+        """Make a previous version of a file the current one and return the file's new metadata (header).
 
         Raises :class:`NotFound` if that version was not retained.
         """
@@ -440,7 +452,7 @@ class FsHandle(SyncTwins):
     mkdir_sync = sync_twin(mkdir)
 
     async def list(self, path: str = "/", *, via: str | None = None) -> list[Header]:
-        """Return the headers of a directory's entries, sorted by name.
+        """Return the metadata (header) of each entry of a directory, sorted by name.
 
         Each has name, directory, type, size, version and mtime_ms.
         """
@@ -554,7 +566,10 @@ class FsHandle(SyncTwins):
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> dict[str, Any]:
-        """Copy everything below ``path`` into a local directory. The result is the same as for :meth:`put_tree`."""
+        """Copy everything below ``path`` in the cluster into a local directory. Returns ``{"files", "bytes"}``.
+
+        As for :meth:`put_tree`, entries that cannot be copied are listed under ``"skipped"``.
+        """
         return await trees.get_tree(self, stored_path(path), target, in_flight=in_flight, progress=progress)
 
     get_tree_sync = sync_twin(get_tree)
@@ -569,7 +584,7 @@ class FsHandle(SyncTwins):
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> dict[str, Any]:
-        """Make the directory ``path`` equal to a local directory, copying only what differs.
+        """Make the cluster's directory ``path`` equal to a local directory, copying only what differs.
 
         Returns ``{"copied", "deleted", "same"}``. ``delete``: also delete what exists only in the cluster. ``dry_run``:
         change nothing, only report what would be done.
@@ -590,7 +605,10 @@ class FsHandle(SyncTwins):
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> dict[str, Any]:
-        """Make a local directory equal to the directory ``path``; see :meth:`sync_up`."""
+        """Make a local directory equal to the cluster's directory ``path``, copying only what differs.
+
+        See :meth:`sync_up` for the options and the result.
+        """
         return await sync.download(
             self, stored_path(path), target, delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
         )
@@ -600,7 +618,7 @@ class FsHandle(SyncTwins):
     # housekeeping
 
     async def flush(self, path: str = "/", *, timeout_s: float = 60.0) -> None:
-        """Wait until every chunk below ``path`` is stored on all nodes that should hold it.
+        """Wait until every chunk of the files below ``path`` is stored on all nodes that should hold it.
 
         This is not needed for durability: an acknowledged write is already on a majority of them. Raises
         :class:`Unavailable` if replicas are still missing after ``timeout_s``.
@@ -690,7 +708,10 @@ class FsHandle(SyncTwins):
 
 
 async def _concatenate(pieces: AsyncIterator[tuple[Header, bytes | memoryview]]) -> bytes:
-    """Concatenate the data of all ranges. Each is copied on arrival, so that its memory can be reused for the next."""
+    """Return the data of a file's consecutive byte ranges, concatenated.
+
+    Each range is copied on arrival, so that its memory can be reused for the next.
+    """
     out = io.BytesIO()
     async for _, piece in pieces:
         out.write(piece)

@@ -130,7 +130,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
         return str(tokenize(type(self), self.storage_options))
 
     def _ready(self) -> FsHandle | None:
-        """Return the cluster's file handle, or None if a connection must be opened first."""
+        """Return the client for the cluster's file system, or None if a connection must be opened first."""
         if self._given is None and self._at.startswith(_ONLY_HERE):
             raise NotSupported(
                 f"this file system belongs to a cluster that exists {self._at.partition(':')[0]}; other processes "
@@ -338,7 +338,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
 
 
 def _describe(path: str, header: dict[str, Any]) -> dict[str, Any]:
-    """Convert a file header into fsspec's info dictionary."""
+    """Convert the metadata (header) of a GoStore file or directory into fsspec's info dictionary."""
     info = {
         "name": path,
         "size": header["size"],
@@ -397,12 +397,15 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
         """Whether to store the content on close. False if the content is incomplete."""
 
     def close(self) -> None:
-        """Store the file in the cluster, unless a transaction defers that. If the write fails, the old file remains."""
+        """Store the file in the cluster, unless an fsspec transaction defers that.
+
+        If the write fails, the old file remains.
+        """
         if not self._deferred or not self.wanted:
             self.commit()
 
     def commit(self) -> None:
-        """Store the file in the cluster and close it, even if it is part of a transaction."""
+        """Store the file in the cluster and close it, even if it is part of an fsspec transaction."""
         if self.closed:
             return
         try:
@@ -420,7 +423,7 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
                 self._fs.write_sync(self.path, cast(Any, self), if_none_match="*" if self._mode == "xb" else "")
 
     def discard(self) -> None:
-        """Close without writing."""
+        """Close the file and drop its buffered content, so that nothing is stored in the cluster."""
         self.wanted = False
         self.close()
 

@@ -38,7 +38,7 @@ class LazyConnection(SyncTwins):
         self._current: tuple[_Stamp, Target, StoreClient] | None = None
 
     async def fs(self) -> FsHandle:
-        """Return the cluster's file handle, connecting first if necessary.
+        """Return the client for the cluster's file system, connecting first if necessary.
 
         Raises the errors of :func:`~gostore.client.cluster_location.read_connection` and of :meth:`StoreClient.open`.
         """
@@ -59,12 +59,15 @@ class LazyConnection(SyncTwins):
 
     @property
     def ready(self) -> FsHandle | None:
-        """The cluster's file handle if the connection is open and up to date, otherwise None."""
+        """The client for the cluster's file system if the connection is open and up to date, otherwise None."""
         current = self._current
         return current[2].fs if current is not None and current[0] == self._stamp() else None
 
     def _stamp(self) -> _Stamp:
-        """Return a fingerprint of ``cluster.json`` that changes with every write, or None if the file is missing."""
+        """Return a fingerprint of the cluster's connection file, ``cluster.json``, or None if the file is missing.
+
+        The fingerprint changes with every write.
+        """
         try:
             status = os.stat(os.path.join(self._at, RECORD))
         except OSError:

@@ -144,7 +144,7 @@ _lock = threading.Lock()
 
 
 def client_thread() -> ClientThread:
-    """Return the client thread of this process, starting it on the first call."""
+    """Return the background thread that does all client I/O of this process, starting it on the first call."""
     global _shared  # noqa: PLW0603 - one per process is the point
     with _lock:
         if _shared is None or not _shared.usable:

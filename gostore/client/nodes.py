@@ -32,7 +32,7 @@ class ProcessState(StrEnum):
 
 
 class ProcessControl(Protocol):
-    """The interface for killing, pausing, resuming and restarting nodes. A testbed's ``faults`` implements it."""
+    """The interface for killing, pausing, resuming and restarting nodes. ``cluster.faults`` implements it."""
 
     async def kill(self, node: str) -> None: ...
     async def pause(self, node: str) -> None: ...
@@ -69,8 +69,8 @@ class NodeHandle(SyncTwins):
 
     @property
     def state(self) -> str:
-        """The node's state: that of its process (``killed``, ``paused``, ...) if the testbed knows it to be down or
-        paused, otherwise its membership state (``online``, ...).
+        """The node's state: that of its process (``killed``, ``paused``, ...) if the cluster object knows it to be down
+        or paused, otherwise its membership state (``online``, ...).
         """
         return self._owner.state_of(self.name)
 
@@ -125,7 +125,9 @@ class NodeHandle(SyncTwins):
     remove_sync = sync_twin(remove)
 
     async def status(self) -> dict[str, Any]:
-        """Return the node's status report: its state, epoch, shards and counters, and its view of the other nodes."""
+        """Return the node's status report: its state, membership epoch, shards and counters, and its view of the other
+        nodes.
+        """
         status: dict[str, Any] = await self._owner.call(self.name, "admin", "status")
         return status
 

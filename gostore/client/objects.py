@@ -46,13 +46,16 @@ class TransactionHandle(SyncTwins):
         self._transaction = transaction
 
     async def get(self, container: str, key: str, *path: Step, default: Value = None) -> Value:
-        """Return the value of an object or of its part at ``path``, or ``default``. Your own writes are visible."""
+        """Read an object, or its nested part at ``path``, in this transaction. Returns ``default`` if there is none.
+
+        The transaction's own writes are visible.
+        """
         return await self._transaction.get(container, key, path, default)
 
     get_sync = sync_twin(get)
 
     async def exists(self, container: str, key: str) -> bool:
-        """Return whether the object exists, taking your own writes into account."""
+        """Return whether the object exists, taking this transaction's own writes into account."""
         return await self._transaction.exists(container, key)
 
     exists_sync = sync_twin(exists)
@@ -68,15 +71,21 @@ class TransactionHandle(SyncTwins):
     scan_sync = sync_twin(scan)
 
     def set(self, container: str, key: str, value: Value, *path: Step) -> None:
-        """Store an object, or a part of it at ``path``. Missing parents within the object are created."""
+        """Store an object, or its nested part at ``path``, when this transaction commits.
+
+        Missing parents within the object are created.
+        """
         self._transaction.set(container, key, value, path)
 
     def add(self, container: str, key: str, amount: float, *path: Step) -> None:
-        """Add to a number; a missing one counts as 0. Transactions that only add never conflict with each other."""
+        """Add to a stored number when this transaction commits; a missing number counts as 0.
+
+        Transactions that only add never conflict with each other.
+        """
         self._transaction.add(container, key, amount, path)
 
     def delete(self, container: str, key: str, *path: Step) -> None:
-        """Delete an object, or a part of it. It need not exist."""
+        """Delete an object, or a nested part of it, when this transaction commits. It need not exist."""
         self._transaction.delete(container, key, path)
 
     async def commit(self) -> CommitResult:
@@ -277,7 +286,7 @@ class DbHandle(SyncTwins):
         since: int | Mapping[int, int] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> Watch:
-        """Receive all changes of a key, or of all keys with a prefix ("": the whole container).
+        """Receive all changes of a key, or of all keys with a prefix ("": the whole container, or table).
 
             async with db.watch("config", prefix="limits/") as watch:
                 async for change in watch:

@@ -30,7 +30,7 @@ class AdminHandle(SyncTwins):
         self._connection = connection
 
     async def members(self) -> dict[str, dict[str, Any]]:
-        """Return all members as one node sees them: name -> state, address, rest_port, incarnation."""
+        """Return the cluster's members as one node sees them: name -> state, address, rest_port, incarnation."""
         connection = self._connection()
         status = (await connection.call("admin", "status", repeatable=True)).value
         connection.learn(status)
@@ -45,7 +45,7 @@ class AdminHandle(SyncTwins):
     status_sync = sync_twin(status)
 
     async def statuses(self, timeout_s: float = STATUS_TIMEOUT_S) -> tuple[dict[str, dict[str, Any]], list[str]]:
-        """Query all members. Return the statuses by name, and the names of those that did not reply in time."""
+        """Return the status reports of all members by name, and the names of those that did not reply in time."""
         connection = self._connection()
         names = list(connection.members)
         calls = (connection.endpoint.call(name, "admin", "status", timeout_s=timeout_s) for name in names)

@@ -140,9 +140,10 @@ class Watch(SyncTwins):
     # opening and closing
 
     async def open(self) -> Self:
-        """Start the watch.
+        """Start watching for committed changes.
 
-        Raises ``BadRequest`` and ``Compacted`` if ``since`` is not usable, and the errors of a read.
+        Raises ``BadRequest`` and ``Compacted`` if the starting version ``since`` is invalid or too old, and the errors
+        of a read.
         """
         if self._closed:
             raise Unavailable("this watch was closed; make another one")
@@ -189,7 +190,7 @@ class Watch(SyncTwins):
         return Compacted(f"{error.message}: read again, and begin a new watch before that", **error.details)
 
     async def close(self) -> None:
-        """Close the watch, which also ends any iteration over it. Calling it again has no effect."""
+        """Close this stream of changes, which also ends any iteration over it. Calling it again has no effect."""
         self._closed = True
         for task in self._tasks:
             task.cancel()
@@ -218,7 +219,7 @@ class Watch(SyncTwins):
 
     @property
     def position(self) -> dict[int, int]:
-        """The log index of each shard up to which all changes were delivered."""
+        """The log index of each shard up to which this watch has delivered all changes."""
         indices = {shard: index for shard, (index, _) in self._since.items()}
         for change in reversed(list(self._buffer)[self._taken - self._dropped :]):
             indices[change.shard] = change.version - 1
@@ -247,7 +248,9 @@ class Watch(SyncTwins):
     # Not `async def`: delivered changes must be counted in the consumer's loop, not in the runner's.
 
     def poll(self, timeout_s: float = 1.0) -> Awaitable[list[Change]]:
-        """Return the changes received so far. If there are none, wait up to ``timeout_s`` for the next ones.
+        """Return the database changes that this watch has received but not yet delivered.
+
+        If there are none, wait up to ``timeout_s`` for the next ones.
 
         Returns an empty list if nothing has changed by then.
         """
@@ -259,7 +262,9 @@ class Watch(SyncTwins):
         return changes
 
     def poll_sync(self, timeout_s: float = 1.0) -> list[Change]:
-        """Return the changes received so far. If there are none, wait up to ``timeout_s`` for the next ones.
+        """Return the database changes that this watch has received but not yet delivered.
+
+        If there are none, wait up to ``timeout_s`` for the next ones.
 
         This is the blocking version of ``poll``. It returns an empty list if nothing has changed by then.
         """
@@ -286,7 +291,7 @@ class Watch(SyncTwins):
         return list(self._buffer)
 
     async def _fill(self) -> None:
-        """Request changes until the buffer is not empty or the watch is closed."""
+        """Request committed changes from the shard leaders until the watch has one to deliver or is closed."""
         while True:
             while self._answers:
                 self._take(*self._answers.popleft())
@@ -305,7 +310,7 @@ class Watch(SyncTwins):
     # requests
 
     def _ask(self) -> None:
-        """Send a request for changes to the leader of every shard that has none in flight."""
+        """Request the next committed changes from the leader of each watched shard that has no request in flight."""
         connection = self._connection()
         groups: dict[tuple[str, int | None], list[int]] = {}
         for shard in self._free:

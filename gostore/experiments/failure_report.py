@@ -52,7 +52,10 @@ class Explanation:
         }
 
     def save(self, folder: Path) -> list[Path]:
-        """Write the token, the diagram and the journal in each export format to ``folder``; return the paths."""
+        """Write the failed run's replay token, space-time diagram and event journal to ``folder``; return the paths.
+
+        The journal is written in each export format.
+        """
         folder.mkdir(parents=True, exist_ok=True)
         files = {
             "token.txt": f"{self.token}\n",
@@ -68,7 +71,10 @@ class Explanation:
 
 
 def explain(token: Token, *, tries_max: int = 64, progress: Callable[[str], None] = lambda text: None) -> Explanation:
-    """Minimise the fault schedule of a token's run in at most ``tries_max`` runs, and return the report on it."""
+    """Replay the simulated run that the replay token describes, and return a report on its failure.
+
+    The run's fault schedule is first minimised, in at most ``tries_max`` further runs.
+    """
     again = Replay(token)
     run = again.run
     before = len(run.schedule)

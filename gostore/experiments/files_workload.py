@@ -62,7 +62,7 @@ _CHUNK: Final = re.compile(r"(^|/)blobs/[0-9a-f]{2}/[0-9a-f]{64}$")
 class Document:
     """The expected state of one file: its possible ``paths`` and possible ``contents``.
 
-    A content of None means that the file does not exist. ``frozen`` marks a document that is no longer used, usually
+    A content of None means that the file does not exist. ``frozen`` marks a file that is no longer used, usually
     because an operation with an unknown outcome may still change it.
     """
 
@@ -101,7 +101,7 @@ class FilesWorkload:
         self.done: dict[str, int] = {}
 
     async def run(self, seconds: float) -> None:
-        """Run all clients concurrently for ``seconds``."""
+        """Run the workload's clients, which perform random file operations, concurrently for ``seconds``."""
         stop_s = asyncio.get_running_loop().time() + seconds
         async with asyncio.TaskGroup() as group:
             for _ in range(CLIENTS):
@@ -151,7 +151,10 @@ class FilesWorkload:
     # documents
 
     async def _change(self, kind: str, document: Document, content: bytes, call: Coroutine[Any, Any, Any]) -> None:
-        """Run a ``call`` that should set the document to ``content``, and update the expected state by its outcome."""
+        """Await ``call``, which should set a tracked file to ``content``, and update the file's expected contents.
+
+        If the outcome is unknown, both the old and the new content are possible, and the file is no longer used.
+        """
         happened = await self._try(kind, call)
         if happened:
             previous = document.contents[0]
@@ -238,7 +241,7 @@ class FilesWorkload:
         return result
 
     async def _restore(self, _: list[Document], document: Document) -> None:
-        """Check a previous version of the document, and restore it as the newest version."""
+        """Check a tracked file's previous versions, and restore a random one as the newest version."""
         path = document.paths[0]
         versions = await self._look(document, self._fs.versions(path))
         if versions is None:
@@ -301,7 +304,10 @@ class FilesWorkload:
     # the final check
 
     async def judge(self) -> None:
-        """Read every document and log on the healed, idle cluster, and record violations. Read errors propagate."""
+        """Read every file that the workload tracks, and record a violation for each unexpected result.
+
+        Call this on the healed, idle cluster. Read errors propagate.
+        """
         for document in self.documents:
             copies = [(path, content) for path in document.paths if (content := await self._content(path)) is not None]
             possible = f"{len(document.contents)} possible contents at {' or '.join(document.paths)}"

@@ -62,7 +62,7 @@ class Lesson:
 
     @property
     def focus(self) -> Event | None:
-        """The event in which the client received the wrong reply, or None if there was no such reply."""
+        """The event in which the client received the reply that violated linearizability, or None."""
         answered = [operation for operation in self.guilty if operation.outcome is Outcome.OK]
         return self.told(max(answered, key=lambda operation: operation.returned_s or 0.0)) if answered else None
 
@@ -85,7 +85,9 @@ class Lesson:
         return space_time(self.journal, self.focus if operation is None else self.told(operation), **options)
 
     def mistake(self, other: Lesson | None = None, *, title: str = "this run", other_title: str = "") -> Mistake:
-        """Return a ten-line figure of the stale read and the write that it missed. :meth:`diagram` shows the messages.
+        """Return a small figure of this run's stale read and the write that it missed.
+
+        :meth:`diagram` shows the messages.
 
         ``other`` is a run with the same faults and another policy, which is shown next to this one. Raises
         :class:`BadRequest` if this run is linearizable.
@@ -102,14 +104,14 @@ class Lesson:
 
     @property
     def drawable(self) -> bool:
-        """Whether :meth:`mistake` can find a stale read and the write that it should have seen."""
+        """Whether this run has a stale read that :meth:`mistake` can draw, with the write that the read missed."""
         try:
             return self.broken and bool(self.mistake())
         except BadRequest:
             return False
 
     def text(self) -> str:
-        """Return the verdict as text, with the smallest non-linearizable set of operations of each failed register."""
+        """Return the linearizability verdict as text, with the smallest violating set of operations per register."""
         return self.verdict.text()
 
     def __repr__(self) -> str:
@@ -117,7 +119,9 @@ class Lesson:
 
 
 def teach(seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float = 6.0, **settings: Any) -> Lesson:
-    """Run the register workload under the faults in ``schedule`` for ``seconds`` of virtual time, and check it.
+    """Simulate clients that write and read registers under the faults in ``schedule``, and check linearizability.
+
+    The run lasts ``seconds`` of virtual time. Returns its history, verdict and events as a :class:`Lesson`.
 
     ``settings`` configure the cluster, as for :func:`gostore.simulate`. Raises :class:`BadRequest` for an invalid
     schedule, and :class:`ConfigError` for invalid settings.

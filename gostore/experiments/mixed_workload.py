@@ -131,7 +131,7 @@ class Workload:
                 transaction.set("accounts", f"a{number}", BALANCE)
 
     async def run(self, seconds: float, clients: int = CLIENTS) -> None:
-        """Run ``clients`` concurrent clients for ``seconds``."""
+        """Run the mixed database and file workload with ``clients`` concurrent clients for ``seconds``."""
         stop_s = asyncio.get_running_loop().time() + seconds
         async with asyncio.TaskGroup() as group:
             for number in range(clients):
@@ -344,7 +344,10 @@ class Workload:
         await self._insist(lambda: self._sum("last"))
 
     async def _insist(self, transaction: Callable[[], Awaitable[None]]) -> None:
-        """Run ``transaction``, retrying a few times after conflicts. They must stop once no other client is active."""
+        """Run ``transaction``, retrying a few times after a conflict, and raise the last conflict if all attempts fail.
+
+        It is used when no other client is active, so conflicts must cease.
+        """
         for attempt in range(1, LAST_ATTEMPTS_MAX + 1):
             try:
                 await transaction()

@@ -94,7 +94,10 @@ class Token:
 
     @classmethod
     def of(cls, run: Run, *, drawn: bool) -> Self:
-        """Create the token for a run. If ``drawn`` is true, the seed generates the schedule, so it is not stored."""
+        """Create the replay token of a simulated run, from which the run can be reproduced.
+
+        If ``drawn`` is true, the seed generates the fault schedule, so the schedule is not stored.
+        """
         schedule = None if drawn else tuple(run.schedule)
         token = cls(run.seed, run.nodes, run.seconds, run.profile, schedule, run.trace_sha256)
         return replace(token, settings=run.settings)
@@ -110,7 +113,7 @@ class Token:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Read a token from its text. Raises :class:`BadRequest` if it is invalid."""
+        """Read a simulated run's replay token from its text. Raises :class:`BadRequest` if it is invalid."""
         if not isinstance(text, str) or not text.strip().startswith(PREFIX) or len(text) > TOKEN_SIZE_BYTES_MAX:
             raise BadRequest(
                 f"{text!r:.40} is not a replay token; a token starts with {PREFIX!r}, as `gostore sim` prints it. "
@@ -132,7 +135,10 @@ class Token:
             ) from None
 
     def differences(self) -> list[str]:
-        """Return one sentence for each version that differs from the token's. Any of them may change the trace."""
+        """Return one sentence for each software version that differs between this process and the replay token.
+
+        Any difference may make the replay diverge from the original run.
+        """
         here = _versions()
         return [
             f"{what} was {self.versions.get(what, 'unknown')}, here it is {have}"
@@ -143,10 +149,10 @@ class Token:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Moment:
-    """The state of a simulated cluster that is paused just before the event ``index``.
+    """The state of a simulated cluster that is paused just before its callback number ``index``.
 
-    ``nodes`` maps each node name to its state (see :meth:`gostore.sim.SimCluster.states`). ``events`` is the journal up
-    to this point. ``cluster`` is the paused cluster; it is for inspection only and must not be resumed.
+    ``nodes`` maps each node name to its state (see :meth:`gostore.sim.SimCluster.states`). ``events`` is the event
+    journal up to this point. ``cluster`` is the paused cluster; it is for inspection only and must not be resumed.
     """
 
     index: int
@@ -156,7 +162,7 @@ class Moment:
     cluster: Any = field(compare=False)
 
     def rows(self) -> list[dict[str, Any]]:
-        """Return one flat dictionary for each node, with the columns of the table that :meth:`text` shows."""
+        """Return one flat dictionary per node of the paused simulation, with the columns that :meth:`text` shows."""
         rows = []
         for name, state in self.nodes.items():
             status = state["status"] or {}
@@ -179,7 +185,7 @@ class Moment:
         return rows
 
     def text(self) -> str:
-        """Return a text table of the nodes' states, followed by the most recent events."""
+        """Return a text table of the nodes' states in the paused simulation, followed by the most recent events."""
         rows = self.rows()
         head = list(rows[0]) if rows else []
         table = [head, *([str(row[column]) for column in head] for row in rows)]
@@ -238,7 +244,7 @@ class Replay(ReplayResult):
 
     @cached_property
     def _performed(self) -> tuple[Run, Journal, Sequence[int]]:
-        """The completed run, its journal, and for each journal event the index of the callback that published it."""
+        """The completed replay, its event journal, and for each event the index of the callback that published it."""
         with self._simulated() as simulated:
             return simulated.perform(), simulated.cluster.events, simulated.indices
 
@@ -249,7 +255,7 @@ class Replay(ReplayResult):
 
     @property
     def same(self) -> bool:
-        """Whether the replay's trace hash equals the hash stored in the token."""
+        """Whether the replay reproduced the original run exactly, as shown by equal hashes of their event traces."""
         return self.run.trace_sha256 == self.token.trace_sha256
 
     @property
@@ -269,7 +275,10 @@ class Replay(ReplayResult):
         return [*self.run.unknown, f"the run diverges: its trace differs from the one in the token{causes}"]
 
     def turning_point(self, *, worlds_max: int = 0, limit_s: float = 0.0) -> NoReturn:
-        """Raise :class:`BadRequest`, because the model checker cannot search the states of the store."""
+        """Raise :class:`BadRequest`: the step that made a violation unavoidable cannot be found for a run of the store.
+
+        The model checker that finds this step searches only user-defined protocols.
+        """
         raise BadRequest(
             "a run of `gostore sim` has no turning point, because the model checker searches only protocol classes; "
             "diagram() shows the causes of the violation"
@@ -282,11 +291,11 @@ class Replay(ReplayResult):
 
     @property
     def events(self) -> tuple[Event, ...]:
-        """All events of the run, in the order of the journal."""
+        """All events that were published during the replayed run, in the order in which they were recorded."""
         return tuple(self.journal)
 
     def index_of(self, event: Event) -> int:
-        """Return the index of the callback that published a journal event.
+        """Return the number of the simulator step (callback) in which ``event`` was published.
 
         Raises :class:`BadRequest` for an event from another run.
         """
@@ -296,10 +305,10 @@ class Replay(ReplayResult):
         raise BadRequest(f"event {event.seq} of {event.node} is not from this run; use one of replay.events")
 
     def at(self, moment: int | Event) -> Moment:
-        """Return the cluster's state just before the event with this index, or just after a given journal event.
+        """Return the cluster's state just before the simulator step with this index, or just after a recorded event.
 
-        The run is executed again up to that point, and the cluster of the previous :class:`Moment` is closed. Raises
-        :class:`BadRequest` if the index is out of range.
+        The run is executed again up to that point, and the paused cluster that the previous call returned is closed.
+        Raises :class:`BadRequest` if the index is out of range.
         """
         index = self.index_of(moment) if isinstance(moment, Event) else moment
         if isinstance(index, bool) or not isinstance(index, int) or not 0 <= index <= self.run.events:
@@ -327,7 +336,7 @@ class Replay(ReplayResult):
 
     @property
     def focus(self) -> Event | None:
-        """The journal event at which the violation became visible, which :meth:`diagram` explains; or None."""
+        """The recorded event at which the run's violation became visible, or None. :meth:`diagram` shows its causes."""
         focus = self.run.focus
         if focus is None or isinstance(focus, Event):
             return focus
@@ -335,7 +344,7 @@ class Replay(ReplayResult):
         return replies[-1] if replies else None
 
     def close(self) -> None:
-        """Close the simulated cluster of the most recent :meth:`at` call."""
+        """Close the paused simulated cluster that the latest :meth:`at` call created for inspection, if any."""
         if self._stopped is not None:
             self._stopped.close()
             self._stopped = None

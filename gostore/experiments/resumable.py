@@ -61,7 +61,10 @@ def _is_start_of_row(line: bytes, fields: Sequence[str]) -> bool:
 
 
 def read_rows(file: Path, fields: Sequence[str], complaint: str) -> list[Row]:
-    """Return the rows of a result file (see :func:`rows_in`), or no rows if the file does not exist."""
+    """Return the rows of a JSON-lines result file, one per finished run, or no rows if the file does not exist.
+
+    See :func:`rows_in`.
+    """
     if not file.exists():
         return []
     with file.open("rb") as lines:
@@ -88,7 +91,7 @@ def write_rows(lines: IO[bytes], rows: Iterable[Row]) -> None:
 
 
 def append_row(file: Path, row: Row) -> None:
-    """Append one row to a result file (see :func:`write_rows`)."""
+    """Append the row of one finished run to a JSON-lines result file (see :func:`write_rows`)."""
     with open_result_file(file) as lines:
         write_rows(lines, [row])
 
@@ -103,7 +106,9 @@ def run_missing(
     file: Path | None,
     progress: Callable[[Row], None],
 ) -> list[Row]:
-    """Return one row per seed. Seeds without a ``known`` row are run, and their rows are appended to ``file``.
+    """Return one result row per simulation seed.
+
+    Seeds without a ``known`` row are run, and their rows are appended to ``file``.
 
     ``progress`` is called with each new row. Raises the same errors as :func:`run_all`.
     """
@@ -117,7 +122,7 @@ def run_missing(
 
 
 def total_of(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
-    """Add up the counts by name, in the order in which the names first appear."""
+    """Sum several mappings from names to counts into one, in the order in which the names first appear."""
     total: Counter[str] = Counter()
     for each in counts:
         total.update(each)
@@ -125,7 +130,7 @@ def total_of(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
 
 
 def run_all(run: Callable[[int, Plan], Row], seeds: Sequence[int], plan: Plan, jobs: int) -> Iterator[Row]:
-    """Run the seeds in ``jobs`` processes, and yield each row as soon as it is ready.
+    """Simulate the seeds in ``jobs`` processes, and yield each run's result row as soon as it is ready.
 
     A single job runs in this process, so that an error keeps its traceback. If worker processes died, raises a
     :class:`GoStoreError` at the end that names their seeds.

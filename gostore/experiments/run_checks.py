@@ -54,7 +54,10 @@ DECLARED_S: Final = 12.0
 
 
 def judge(cluster: SimCluster, run: Run, workload: Workload | None) -> None:
-    """Run all checks of a finished run's journal and histories, and fill ``run.violations`` and ``run.unknown``."""
+    """Check the recorded events and client histories of a finished simulated run.
+
+    Violated properties are added to ``run.violations``, and inconclusive checks to ``run.unknown``.
+    """
     judgement = judge_journal(cluster.events)
     run.violations.extend(str(violation) for violation in judgement.violations)
     run.unknown.extend(judgement.gaps)
@@ -106,7 +109,10 @@ class ClientCheckResults:
 
 
 def judge_clients(workload: Workload) -> ClientCheckResults:
-    """Check the workload's histories, sums and counters. This needs only replies, so it also works on real clusters."""
+    """Check the replies that a workload's clients received: operation histories, bank balance sums and counters.
+
+    This needs only replies, so it also works on real clusters.
+    """
     results = ClientCheckResults([*workload.wrong_sums, *_counters(workload)])
     for name, history in (("registers", workload.registers), ("files", workload.files)):
         verdict = check_linearizable(history)
@@ -125,7 +131,7 @@ def judge_clients(workload: Workload) -> ClientCheckResults:
 
 
 def _last_reply_s(verdict: Linearizability) -> float | None:
-    """Return the time of the last reply in the verdict's first counterexample, or None."""
+    """Return the time of the last reply in the first counterexample of a linearizability check, or None."""
     counterexample = next((key.counterexample for key in verdict.keys if key.counterexample is not None), None)
     if counterexample is None:
         return None

@@ -85,9 +85,10 @@ def run_seeds(
 
 
 def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> dict[str, Any]:
-    """Replay a token and return the command's summary statistics.
+    """Reproduce a simulated run from its replay token, and return the command's summary statistics.
 
-    It prints an explanation of the whole run or, with ``moment``, the cluster's state at that event.
+    It prints an explanation of the whole run or, with ``moment``, the cluster's state at the simulator step with that
+    number.
     """
     again = replay(token)
     for difference in again.differences:

@@ -107,9 +107,9 @@ class Run:
 class SimulatedRun:
     """A simulated run whose cluster stays available for inspection until :meth:`close`.
 
-    ``schedule`` replaces the faults that the seed would generate. With ``messages``, the journal also records every
-    message and all other events; this does not affect the run. ``indices`` then holds, for each journal event, the
-    index of the callback that published it. Raises the same errors as :func:`run_seed`.
+    ``schedule`` replaces the faults that the seed would generate. With ``messages``, the event journal also records
+    every message and all other events; this does not affect the run. ``indices`` then holds, for each journal event,
+    the index of the callback that published it. Raises the same errors as :func:`run_seed`.
     """
 
     def __init__(

@@ -34,7 +34,10 @@ class SoakWorkload(Protocol):
     """A simulated workload that :func:`soak` can run for many seeds. It must be picklable."""
 
     def run(self, seed: int, *, hashed: bool) -> Row:
-        """Simulate one seed and return its row for the result file. If ``hashed`` is false, no trace hash is needed."""
+        """Simulate one seed and return its row for the soak test's result file.
+
+        If ``hashed`` is false, the row needs no hash of the run's event trace.
+        """
         ...
 
     def reusable_rows(self, file: Path) -> list[Row]:
@@ -145,7 +148,7 @@ def _run(seed: int, plan: SoakWorkload, *, hashed: bool) -> Row:
 
 @dataclass(slots=True)
 class Tally:
-    """The number of seeds, and the seeds that failed or were inconclusive, for one commit and plan."""
+    """A soak test's totals for one commit and its settings: seeds run, and those that failed or were inconclusive."""
 
     commit: str
     plan: SoakPlan

@@ -96,7 +96,7 @@ _cells: CellClusterTracker | None = None
 
 
 def cells() -> CellClusterTracker | None:
-    """Return the cluster tracker of this process's notebook, or None if the process does not run IPython."""
+    """Return the tracker of which notebook cell launched which clusters, or None if IPython is not running."""
     global _cells  # noqa: PLW0603 - a process has one notebook
     shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
     if shell is None:

@@ -1,9 +1,9 @@
 """Classroom clusters: the teacher runs ``gs.classroom()``, and each student's notebook adds a node with a join code.
 
 The teacher's notebook runs the first nodes, called *anchors*. They hold a majority of the replicas of all data
-(:mod:`gostore.cluster.classroom_placement`) and form the masters' group, so no stored data is lost even if all students
-close their laptops at once. A student's node belongs to the student's notebook (:mod:`gostore.launch.classroom_join`)
-and exits with it.
+(:mod:`gostore.cluster.classroom_placement`) and form the masters' Raft group, which replicates the membership, so no
+stored data is lost even if all students close their laptops at once. A student's node belongs to the student's notebook
+(:mod:`gostore.launch.classroom_join`) and exits with it.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def new_secret() -> str:
 
 
 class ClassroomFaults(AttachedFaults):
-    """Fault injection for a classroom cluster.
+    """Fault injection for a classroom cluster, which students join with nodes of their own.
 
     The teacher's nodes can be killed, paused and restarted. Students' nodes run elsewhere, so they are subject only to
     network faults.
@@ -76,7 +76,7 @@ class ClassroomFaults(AttachedFaults):
 
 
 class Classroom(AttachedCluster):
-    """The teacher's handle for a classroom cluster. :func:`classroom` creates it.
+    """The teacher's handle for a cluster that students join with nodes of their own. :func:`classroom` creates it.
 
     ``code`` is the join code that students pass to ``gs.join``. ``short_code`` is a shorter alternative that is valid
     while this classroom runs, or empty if there is none.
@@ -114,7 +114,7 @@ class Classroom(AttachedCluster):
             raise
 
     async def _invite(self) -> None:
-        """Start the server that exchanges the short code for the long one.
+        """Start the server that gives students the long join code, with the cluster's secret, for the short one.
 
         If the package spake2 or a port is not available, only the long code is offered.
         """

@@ -53,8 +53,7 @@ _CODE: Final = re.compile(
 class JoinCode(NamedTuple):
     """A classroom join code: the address of one of the teacher's nodes, and the cluster's secret.
 
-    A short code instead holds the address of the teacher's :class:`CodeExchangeServer` server and its four-character
-    password.
+    A short code instead holds the address of the teacher's :class:`CodeExchangeServer` and its four-character password.
     """
 
     host: str
@@ -71,7 +70,10 @@ class JoinCode(NamedTuple):
 
     @classmethod
     def read(cls, text: Any) -> JoinCode:
-        """Parse a code of the form ``[HOST:]PORT-SECRET``. Raises :class:`BadRequest` if it is malformed."""
+        """Parse a classroom join code of the form ``[HOST:]PORT-SECRET``.
+
+        Raises :class:`BadRequest` if it is malformed.
+        """
         match = _CODE.fullmatch(text.strip()) if isinstance(text, str) else None
         if match is None or not 0 < int(match["port"]) < 65_536:
             raise BadRequest(
@@ -83,7 +85,9 @@ class JoinCode(NamedTuple):
 
 
 class CodeExchangeServer:
-    """A server that hands the long join code to clients that prove that they know the short one.
+    """A server that hands a classroom's long join code to clients that prove that they know the short one.
+
+    The long code contains the cluster's secret.
 
     It runs on the event loop that opens it.
     """
@@ -98,12 +102,15 @@ class CodeExchangeServer:
         """The number of exchanges that did not prove the right password, including those still in progress."""
 
     async def open(self, host: str) -> str:
-        """Start listening on a free port, and return the short code ``PORT-LETTERS``. Raises ``OSError``."""
+        """Start listening on a free port, and return the short classroom join code ``PORT-LETTERS``.
+
+        Raises ``OSError``.
+        """
         self._server = await asyncio.start_server(self._serve_client, host, 0, limit=MESSAGE_SIZE_BYTES_MAX)
         return f"{self._server.sockets[0].getsockname()[1]}-{self._letters}"
 
     async def close(self) -> None:
-        """Stop the server and cancel the exchanges in progress. Calling it again has no effect."""
+        """Stop the server and cancel the join code exchanges in progress. Calling it again has no effect."""
         server, self._server = self._server, None
         if server is not None:
             server.close()
@@ -148,6 +155,8 @@ class CodeExchangeServer:
 
 async def redeem_short_code(code: JoinCode) -> str:
     """Exchange a short join code for the long one at the teacher's notebook, and return the long code.
+
+    The long code holds the address and the secret of the classroom's cluster.
 
     Raises :class:`Unauthorized` for a wrong password, and :class:`Unreachable`.
     """

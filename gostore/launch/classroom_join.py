@@ -56,11 +56,14 @@ class ClassroomClient(Client):
 
     @property
     def joined(self) -> bool:
-        """Whether this notebook's node is running."""
+        """Whether the node that this student's notebook adds to the teacher's cluster is running."""
         return self._own is not None and self._own.life_of(self.name).alive
 
     async def open(self) -> ClassroomClient:
-        """Connect, start the node and wait until it is a member of the cluster. Raises the errors of :func:`join`."""
+        """Connect to the teacher's cluster, start the student's node and wait until it is a member.
+
+        Raises the errors of :func:`join`.
+        """
         if self.joined:
             return self
         try:
@@ -111,7 +114,7 @@ class ClassroomClient(Client):
         return tuple(str(address) for name, address in members.items() if is_anchor(name))
 
     async def close(self) -> None:
-        """Stop the node abruptly, as closing the laptop would, and close the connection."""
+        """Stop the student's node abruptly, as closing the laptop would, and close the connection."""
         own, self._own = self._own, None
         if own is not None:
             await own.stop()
@@ -130,7 +133,7 @@ class ClassroomClient(Client):
 
 
 def _hint(host: str) -> str:
-    """Return advice on why the classroom at ``host`` may be unreachable."""
+    """Return advice on why the teacher's cluster at ``host`` may be unreachable."""
     if host in LOOPBACK:
         return (
             "this code is for notebooks on the teacher's computer, such as a JupyterHub: has the classroom ended? "
@@ -157,7 +160,7 @@ _seats: dict[str, ClassroomClient] = {}
 
 
 def join(code: str, name: str | None = None) -> ClassroomClient:
-    """Add a node to the classroom with this join code. The node belongs to this notebook and exits with it.
+    """Add a node to the teacher's cluster with this join code. The node belongs to this notebook and exits with it.
 
     ``name``: the node's name; by default your login name. Returns when the node is a member of the cluster. The result
     has the cluster's ``fs`` and ``db``, ``view()``, and ``leave_sync()``. Joining again under the same name returns the

@@ -38,7 +38,7 @@ class ClusterResources:
 
     @property
     def ended(self) -> bool:
-        """Whether the shutdown has started."""
+        """Whether the shutdown of the launched cluster has started."""
         return self._ending is not None
 
     @property
@@ -49,14 +49,17 @@ class ClusterResources:
         return self.pid == os.getpid() and self.thread.usable
 
     async def end(self) -> None:
-        """Close the connection, stop the processes, wait for them and release the directory.
+        """Close the connection, stop the cluster's processes, wait for them and release its directory.
 
-        This must run on the client thread's loop.
+        This must run on the event loop of the background thread that does all client I/O.
         """
         await asyncio.shield(self._begin_to_end())
 
     def drop(self) -> None:
-        """Start the shutdown without waiting. This is the cluster object's finalizer, so it is safe in any thread."""
+        """Start shutting down the launched cluster, without waiting.
+
+        This is the cluster object's finalizer, so it is safe in any thread.
+        """
         if not self.ended and self.ours:
             self.thread.loop.call_soon_threadsafe(self._begin_to_end)
 

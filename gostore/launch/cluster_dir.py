@@ -1,4 +1,4 @@
-"""The directory of a launched cluster: its layout, its lock, and the zygote that is started for it.
+"""The directory of a launched cluster: its layout, its lock, and its zygote (the nodes' fork server).
 
 ::
 
@@ -31,7 +31,7 @@ FILES = ("anchor", RECORD, f"{RECORD}.new", "lock", "zygote.log")
 
 
 def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return the entries of ``cluster.json`` for the nodes that are still members, by name.
+    """Return the entries of a cluster's configuration file for the nodes that are still members, by name.
 
     Nodes with a reserved file name are omitted too: earlier releases recorded them although they could not start.
     """
@@ -103,7 +103,7 @@ class ClusterDirectory:
         self.leave()
 
     def leave(self) -> None:
-        """Unlock the directory, and delete it if it is temporary. Calling it again does no harm."""
+        """Unlock the cluster's directory, and delete it if it is temporary. Calling it again does no harm."""
         _TAKEN.pop(id(self), None)
         for descriptor in (self._lock, self._kept):
             if descriptor >= 0:

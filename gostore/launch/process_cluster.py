@@ -1,8 +1,8 @@
 """The testbed backend that runs a cluster as real processes on this machine.
 
-The nodes are children of a zygote (:mod:`gostore.launch.zygote`), which is a child of this process. Resources that need
-cleanup are kept in a separate :class:`ClusterResources` object, because the cluster object may be garbage-collected,
-and the interpreter may exit or be killed.
+The nodes are children of a fork server (the zygote, :mod:`gostore.launch.zygote`), which is a child of this process.
+Resources that need cleanup are kept in a separate :class:`ClusterResources` object, because the cluster object may be
+garbage-collected, and the interpreter may exit or be killed.
 """
 
 from __future__ import annotations
@@ -280,7 +280,7 @@ class ProcessClusterBase(Cluster):
         process.ports = answer["ports"]
 
     async def _wait_started(self, processes: list[Process]) -> None:
-        """Wait until each of the processes reports that it is ready. Raises the first startup error."""
+        """Wait until each of these node processes reports that it is ready. Raises the first startup error."""
         waiting = ""
         try:
             async with asyncio.timeout(self.start_timeout_s):
@@ -390,7 +390,7 @@ class ProcessClusterBase(Cluster):
         await self._tell_links(name)
 
     async def _tell_links(self, name: str) -> None:
-        """Send the current link faults to a restarted or resumed node, which does not know them."""
+        """Send the currently injected network faults to a restarted or resumed node, which does not know them."""
         await send_link_faults(self._connected(), self.faults.links(), self._answers, only=name)
 
     async def _pause_node(self, name: str) -> None:
@@ -515,7 +515,10 @@ class ProcessClusterBase(Cluster):
 
 
 class ProcessCluster(ProcessClusterBase, Testbed):
-    """A cluster of real processes that run the full store. :func:`gostore.launch.launch` creates it."""
+    """A cluster of real processes that run the full store: membership, database and file system.
+
+    :func:`gostore.launch.launch` creates it.
+    """
 
     def __init__(self, place: ClusterDirectory, nodes: int | None = None, **options: Any) -> None:
         super().__init__(place, nodes, **options)

@@ -149,7 +149,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
                 raise PolicyError(self._failure_of(name))
 
     async def _tell(self, name: str, function: str, *args: Any) -> Any:
-        """Call a function of a node's protocol service, with the addresses of its peers as the first argument."""
+        """Call ``function`` of the RPC service that runs the user's protocol on node ``name``, and return its value.
+
+        The addresses of the node's peers are passed as the first argument.
+        """
         peers = {other: process.address.to_wire() for other, process in self._processes.items() if other != name}
         connection = self._connection
         assert connection is not None

@@ -1,8 +1,9 @@
 """The process of a protocol node: runs the user's protocol on a real event loop and sends its messages over RPC.
 
-A process starts idle and without peers. Once all processes are running, the testbed calls ``begin`` on each to start
-the protocol and supply the peers; messages that arrive earlier are queued. The journal contains only the protocol's own
-messages: the endpoint publishes to a separate event bus, from which only drops caused by injected faults are forwarded.
+A process starts idle and without peers. Once all processes are running, the launching process calls ``begin`` on each
+to start the protocol and supply the peers; messages that arrive earlier are queued. The event journal contains only the
+protocol's own messages: the endpoint publishes to a separate event bus, from which only drops caused by injected faults
+are forwarded.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ Take = tuple[str, int, int, float, str, bytes]
 
 
 class Peers:
-    """Resolves node names for the endpoint, from the addresses that the testbed has supplied."""
+    """Resolves node names for a node's RPC endpoint, from the addresses that the cluster's launcher has supplied."""
 
     def __init__(self) -> None:
         self.addresses: dict[str, Address] = {}
@@ -64,7 +65,10 @@ class Peers:
 
 @service("admin")
 class ProtocolAdmin(ControlService):
-    """The ``admin`` service of a protocol node, through which the cluster's launcher queries and controls it."""
+    """The ``admin`` RPC service through which the cluster's launcher queries and controls a node.
+
+    It is used on nodes that run a user-defined protocol.
+    """
 
     def __init__(self, env: Env, endpoint: Endpoint, node: ProtocolNode) -> None:
         super().__init__(env, endpoint, node.request_stop)
@@ -72,7 +76,7 @@ class ProtocolAdmin(ControlService):
 
     @remote
     async def status(self, call: Call) -> dict[str, Any]:
-        """Return the node's status for a cluster snapshot. It has no metrics until the protocol has started."""
+        """Return this node's status report. It has no metrics until the user's protocol has started on the node."""
         return self._node.status()
 
     @remote
@@ -82,7 +86,7 @@ class ProtocolAdmin(ControlService):
 
 @service(SERVICE)
 class ProtocolService:
-    """The RPC service through which a protocol node receives its peers' messages and its clients' requests."""
+    """The RPC service through which a node that runs a user's protocol receives peer messages and client requests."""
 
     def __init__(self, node: ProtocolNode) -> None:
         self._node = node
@@ -100,12 +104,12 @@ class ProtocolService:
 
     @remote
     async def meet(self, call: Call, peers: dict) -> None:  # type: ignore[type-arg]
-        """Replace the set of peers after nodes were added or removed."""
+        """Replace this node's list of peer addresses, after nodes were added to or removed from the cluster."""
         self._node.meet({name: Address.from_wire(wire) for name, wire in peers.items()})
 
     @remote
     def take(self, call: Call, number: int, stamp: int, sent_s: float, label: str) -> None:
-        """Receive one message of the protocol. The call's data is the serialized value."""
+        """Receive one message of the user's protocol from a peer. The RPC's payload is the serialized message."""
         # The endpoint's events must not appear as causes of the protocol's events.
         token = current_cause.set(None)
         self._node.take((call.source, number, stamp, sent_s, label, bytes(call.data)))
@@ -120,7 +124,7 @@ class ProtocolService:
 
     @remote
     async def ask(self, call: Call, operation: int, kind: str) -> Reply:
-        """Pass a client's request, whose arguments are the call's data, to the protocol.
+        """Pass a client's request, whose arguments are the RPC's payload, to the user's protocol on this node.
 
         The reply is True if the protocol answered and False if it rejected the request. The reply's data is the
         serialized value.
@@ -276,7 +280,10 @@ class ProtocolNode(StoppableNode):
         return self._last_request
 
     def failed(self, error: BaseException) -> None:
-        """Handle an exception of the protocol class: fail pending requests, and exit once the journal has the error."""
+        """Handle an exception of the user's protocol class: log it and start shutting the node down.
+
+        Pending requests fail, and the process exits once the error is in the cluster's event journal.
+        """
         self.status_code = EXIT_FAILED
         self.env.log.error("the class raised", exc_info=error)
         self.env.tasks.start(self._end(), name="end")
@@ -294,8 +301,9 @@ class ProtocolNode(StoppableNode):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a protocol node in a child of the zygote (the cluster's fork server) and return its exit status. See
-    :func:`gostore.node_process.run_forked`.
+    """Run the user's protocol as a node in a child of the cluster's fork server, and return its exit status.
+
+    See :func:`gostore.node_process.run_forked`.
     """
     return run_forked(lambda on_ready: _serve(config, sockets, on_ready), ready_fd)
 
@@ -314,7 +322,7 @@ async def _serve(
 
 
 def _limit_memory() -> None:
-    """Limit the process's data size, so that the protocol gets a ``MemoryError`` before the machine runs out."""
+    """Limit the process's data size, so that user code gets a ``MemoryError`` before the machine runs out."""
     used = data_bytes()
     if used is None:
         return

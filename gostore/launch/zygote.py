@@ -376,7 +376,7 @@ def _open_log(node: str, data_dir: str) -> int:
 
 
 def _close_all_but(keep: list[int]) -> None:
-    """Close all descriptors except ``keep``, such as the inherited sockets of other nodes and the zygote's pipes."""
+    """Close all descriptors except ``keep``, such as other nodes' inherited sockets and the fork server's pipes."""
     for name in os.listdir("/dev/fd"):
         descriptor = int(name)
         if descriptor not in keep:
@@ -387,7 +387,7 @@ def _close_all_but(keep: list[int]) -> None:
 
 
 def _private_streams() -> tuple[int, int]:
-    """Move the command and reply pipes off stdin and stdout, and return their new descriptors.
+    """Move the fork server's command and reply pipes off stdin and stdout, and return their new descriptors.
 
     A stray ``print`` or read then cannot corrupt the protocol.
     """

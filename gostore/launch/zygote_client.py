@@ -33,7 +33,7 @@ OnEvent = Callable[[dict[str, Any]], None]
 
 
 class ZygoteClient:
-    """The client of one zygote (the fork server of a cluster). It runs on the client thread's loop.
+    """The client of one zygote (the fork server of a cluster). It runs on the client I/O thread's loop.
 
     ``on_event`` is called with each of the zygote's events, in order.
     """

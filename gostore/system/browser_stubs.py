@@ -24,13 +24,13 @@ class OnlyOnAComputer(NotSupported):
 
 
 def refuse(name: str) -> NoReturn:
-    """Raise :class:`OnlyOnAComputer` for the function ``gs.<name>``, suggesting an alternative if there is one."""
+    """Raise :class:`OnlyOnAComputer` to say that ``gs.<name>`` cannot run in a browser, naming any alternative."""
     alternative = f"; {INSTEAD[name]}" if name in INSTEAD else ""
     _fail(f"gs.{name} needs a local installation, as a browser cannot start processes{alternative}.")
 
 
 def __getattr__(name: str) -> Callable[..., NoReturn]:
-    """Return a stub for ``gs.<name>`` that raises :class:`OnlyOnAComputer` when it is called."""
+    """Return a stub for ``gs.<name>``, which cannot run in a browser. Calling it raises :class:`OnlyOnAComputer`."""
     if name.startswith("_"):
         raise AttributeError(name)
     if name[0].isupper():  # The old name of a class of this module.

@@ -73,8 +73,8 @@ class Worker(Generic[Job, Result]):
     def run(self, jobs: Sequence[Job], timeout_s: float | None = None) -> list[tuple[Job, Result | LostJob]]:
         """Run the jobs in order, each within ``timeout_s``, and return ``(job, result)`` pairs.
 
-        The list ends at the first lost job; the caller must resubmit the rest. Raises any exception of ``prepare`` or
-        of a job, and :class:`BadRequest` if the process does not start.
+        The list ends at the first job whose process died or timed out; the caller must resubmit the rest. Raises any
+        exception of ``prepare`` or of a job, and :class:`BadRequest` if the process does not start.
         """
         process = self._process or self._start()
         answers: Any = process.stdout
@@ -116,7 +116,7 @@ class Worker(Generic[Job, Result]):
         return process
 
     def _end(self) -> str:
-        """Close the pipes, wait for the process to exit or kill it, and return a description of how it exited."""
+        """Close the pipes to the worker process, wait for it to exit or kill it, and describe how it exited."""
         process, self._process = self._process, None
         if process is None:
             return "was stopped"
@@ -132,7 +132,10 @@ class Worker(Generic[Job, Result]):
         return f"was ended by {name}" + (" (out of memory?)" if name == "SIGKILL" else "")
 
     def stop(self) -> None:
-        """Kill the process and prevent new ones. It is safe to call this repeatedly, and from another thread."""
+        """Kill this worker's child process and prevent it from starting another.
+
+        It is safe to call this repeatedly, and from another thread.
+        """
         self._stopped = True
         self._kill()
 
@@ -212,7 +215,7 @@ class Pool(Generic[Job, Result]):
         return self._results.popleft()
 
     def finished(self) -> list[tuple[Job, Result | LostJob]]:
-        """Return the results that are available now, without waiting."""
+        """Return, without waiting, the ``(job, result)`` pairs that have finished and were not yet delivered."""
         while not self._messages.empty():
             self._take()
         return [self._results.popleft() for _ in range(len(self._results))]

@@ -58,7 +58,10 @@ def _is_user_file(file: str) -> bool:
 
 
 def install() -> None:
-    """Install the finder ahead of Python's path finder, and warn if a shadowing file has already been imported."""
+    """Install the import hook that keeps a user's file, such as ``random.py``, from shadowing a standard module.
+
+    The hook precedes Python's path finder. A warning is issued if such a file has already been imported.
+    """
     if StdlibFinder not in sys.meta_path:
         index = sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else len(sys.meta_path)
         sys.meta_path.insert(index, StdlibFinder)
@@ -80,8 +83,9 @@ def shadowed_modules() -> dict[str, str]:
 
 
 def apply_shadowing(files: dict[str, str]) -> None:
-    """Make these files shadow standard modules here, as they do in the process where :func:`shadowed_modules` listed
-    them.
+    """Make the user's ``files``, given by module name, shadow the standard modules of those names in this process.
+
+    This reproduces the imports of the process in which :func:`shadowed_modules` listed the files.
     """
     _given.update(files)
     for name in files:

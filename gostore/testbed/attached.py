@@ -1,4 +1,4 @@
-"""The testbed interface (live view, events, faults, waiting) for a cluster that another program started.
+"""The cluster interface (live display, events, faults, waiting) for a cluster that another program started.
 
 The nodes are independent processes (``gostore node``, ``gostore up``), possibly on several hosts. This module therefore
 cannot start or stop them, and gets all its information from the nodes themselves. ``gs.connect(...).cluster`` creates
@@ -41,7 +41,7 @@ class AttachedFaults(TransportFaults):
 
 
 class AttachedCluster(Testbed):
-    """A testbed that is connected to a running cluster that another program started.
+    """A handle for observing, and injecting network faults into, a running cluster that another program started.
 
     ``start`` connects to the cluster. ``stop`` disconnects, and the nodes keep running.
     """
@@ -84,7 +84,10 @@ class AttachedCluster(Testbed):
         self._take_members(status)
 
     async def _shut_down(self) -> None:
-        """Disconnect, after healing all link faults, which no client could do later. The nodes keep running."""
+        """Disconnect from the cluster, whose nodes keep running.
+
+        The network faults that this client injected are healed first, because no client could do so later.
+        """
         connection = self._connection
         if connection is None:
             return
@@ -145,7 +148,9 @@ class AttachedCluster(Testbed):
             self._connection.env.tasks.start(self._meet(member, event.node), name=f"meet {member}")
 
     def _note_return(self, member: str) -> None:
-        """Resubscribe to a member that is back online: it may be a new process, which has no subscriptions yet."""
+        """Resubscribe to the events of a member that is back online: it may be a new process, which has no
+        subscriptions yet.
+        """
         if self._opinions.state_of(member) in _GONE:
             self._away[member] = None
         elif member in self._away:
@@ -157,7 +162,10 @@ class AttachedCluster(Testbed):
             self._connection.env.tasks.start(self._follow(name), name=f"follow {name}")
 
     async def _look(self) -> dict[str, Any]:
-        """Take a status snapshot. Also query members that count as offline only because of an injected partition."""
+        """Query the nodes and return a snapshot of the cluster's status.
+
+        Members that count as offline only because of an injected partition are queried too.
+        """
         on_faulty_links = {name for link in self.faults.links() for name in link}
         to_query = [name for name in self._away if name in on_faulty_links or name in self._cut_off]
         self._cut_off = list(successful_statuses(await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)))

@@ -60,7 +60,10 @@ class Client(StoreClient):
 
     @property
     def cluster(self) -> AttachedCluster:
-        """The cluster with the interface of a launched one. The first access calls :meth:`attach`."""
+        """A handle for the connected cluster's nodes, events, faults and diagrams, as for a launched cluster.
+
+        The first access calls :meth:`attach`, which starts collecting events.
+        """
         return self._attached or self.attach_sync()
 
     @property
@@ -70,7 +73,10 @@ class Client(StoreClient):
 
     @property
     def events(self) -> Journal:
-        """The journal of the nodes' events. Collection starts when the client first attaches to the cluster."""
+        """The log of the events that the nodes published.
+
+        Collection starts when the client first attaches to the cluster.
+        """
         return self.cluster.events
 
     @property
@@ -87,7 +93,10 @@ class Client(StoreClient):
     snapshot_sync = sync_twin(snapshot)
 
     def view(self, **options: Any) -> Any:
-        """Return the live view as a notebook widget. Raises :class:`NotSupported` without the notebook packages."""
+        """Return a notebook widget that draws the cluster and keeps the drawing up to date.
+
+        Raises :class:`NotSupported` without the notebook packages.
+        """
         return self.cluster.view(**options)
 
     def graph(self, *, plain: bool = False) -> Any:
@@ -95,7 +104,7 @@ class Client(StoreClient):
         return self.cluster.graph(plain=plain)
 
     def plot(self, **options: Any) -> Any:
-        """Draw the cluster with matplotlib."""
+        """Draw the cluster's current token ring and its nodes, and return the matplotlib axes."""
         return self.cluster.plot(**options)
 
     def space_time(self, event: Event | None = None, **options: Any) -> Any:

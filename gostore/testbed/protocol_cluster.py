@@ -46,7 +46,8 @@ _log = logging.getLogger("gostore.protocol")
 class Delivery:
     """A value that a node delivered to the application.
 
-    ``time_s`` is the time since the cluster started. ``event`` is the journal event that recorded the delivery.
+    ``time_s`` is the time since the cluster started. ``event`` is the entry of the cluster's event log that recorded
+    the delivery.
     """
 
     node: str
@@ -56,7 +57,9 @@ class Delivery:
 
 
 class Deliveries(list[Delivery]):
-    """The deliveries of all nodes, in order of arrival. ``forgotten`` counts older ones that were dropped.
+    """The values that all nodes' protocols delivered to the application, in order of arrival.
+
+    ``forgotten`` counts older ones that were dropped.
 
     ``run`` is the cluster, from which a check learns about the nodes that have delivered nothing.
     """
@@ -179,16 +182,19 @@ class ProtocolCluster(Cluster):
 
     @property
     def deliveries(self) -> Deliveries:
-        """All values that the nodes have delivered; the latest :data:`DELIVERIES_KEPT_MAX`, if there are more."""
+        """The values that the user's protocol has delivered to the application, on all nodes.
+
+        Only the latest :data:`DELIVERIES_KEPT_MAX` are kept.
+        """
         kept = self._delivered.copy()
         return Deliveries(kept, self._delivered_total - len(kept), self)
 
     def delivered(self, node: str) -> list[Any]:
-        """Return the values that one node has delivered, in order."""
+        """Return the values that the user's protocol on ``node`` has delivered to the application, in order."""
         return [delivery.value for delivery in self.deliveries if delivery.node == node]
 
     async def totals(self) -> dict[str, Any]:
-        """Return the counters of :meth:`statistics`, summed over all nodes."""
+        """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`."""
         return sum_statistics((await self.statistics()).values())
 
     totals_sync = sync_twin(totals)
@@ -235,7 +241,10 @@ class ProtocolCluster(Cluster):
         raise NotSupported("the objects are in the nodes' processes: use attributes(), or gs.simulate(...)")
 
     def always(self, function: Callable[[Mapping[str, Any]], object]) -> None:
-        """Check an invariant after every step. Only a simulation supports this."""
+        """Check an invariant over the nodes' protocol objects after every step of a simulation.
+
+        Real processes raise :class:`NotSupported`.
+        """
         raise NotSupported("real processes cannot be stopped after every step: use gs.simulate(...)")
 
     def _on_event(self, event: Event) -> None:
@@ -345,7 +354,10 @@ def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[s
 
 
 def _copied(value: Any) -> Any:
-    """Copy a value for the history, because the client may later modify its arguments and results."""
+    """Return a deep copy of a value for the request history, or the value itself if it cannot be copied.
+
+    The client may later modify its arguments and results.
+    """
     if type(value) in _ATOMS:
         return value
     if type(value) is list and _ATOMS.issuperset(map(type, value)):

@@ -1,4 +1,4 @@
-"""Builds the recording of a protocol cluster from its nodes' input logs and the testbed's own data about the run."""
+"""Builds the recording of a user's protocol run, for replay, from the nodes' input logs and the cluster's own data."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ def recording_of(
     sources: Mapping[str, PolicySource],
     attributes: Mapping[str, Mapping[str, str]],
 ) -> Recording:
-    """Build a recording of the cluster's run up to the time ``until_s``.
+    """Build a replayable recording of the nodes' inputs in a cluster's run, up to the time ``until_s``.
 
-    ``notes`` are the nodes' input logs, which must reach at least that time. ``sources`` gives the class of each node,
-    including nodes that were removed.
+    ``notes`` are the nodes' input logs, which must reach at least that time. ``sources`` gives the user's protocol
+    class of each node, including nodes that were removed.
     """
     notes = tuple(notes)
     logged_nodes = {file.node for file in notes}

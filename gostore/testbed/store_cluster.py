@@ -35,12 +35,12 @@ not import.
 
 
 class Testbed(Cluster):
-    """A running cluster of the full store, real or simulated.
+    """A running cluster of the full store (membership, database and file system), real or simulated.
 
     ``fs`` accesses its files (:class:`~gostore.client.files.FsHandle`) and ``db`` its objects
     (:class:`~gostore.client.objects.DbHandle`). ``nodes`` maps each name to a
     :class:`~gostore.client.nodes.NodeHandle`. ``faults`` injects faults (:class:`~gostore.faults.Faults`). ``events``
-    is the journal of everything that happened (:class:`~gostore.trace.journal.Journal`).
+    is the log of the events that the nodes published (:class:`~gostore.trace.journal.Journal`).
     """
 
     def __init__(self, name: str, runner: Runner) -> None:
@@ -76,7 +76,10 @@ class Testbed(Cluster):
             self._policy_failures.pop(event.node, None)
 
     def state_of(self, name: str) -> str:
-        """Return a node's state: ``killed`` or ``paused`` if the testbed knows so, else ``online``, ``offline``, ..."""
+        """Return a node's state: ``killed`` or ``paused`` if its process is known to be so, else its membership state.
+
+        Membership states are ``online``, ``offline`` and so on.
+        """
         life = self.life_of(name)
         if life.answers:
             return self._opinions.state_of(name)
@@ -149,7 +152,7 @@ class Testbed(Cluster):
     wait_state_sync = sync_twin(wait_state)
 
     async def wait_epoch(self, epoch: int, timeout_s: float = READY_TIMEOUT_S) -> None:
-        """Wait until every running node has installed a view with this epoch or a later one.
+        """Wait until every running node has installed a membership view with this epoch or a later one.
 
         Raises :class:`Timeout`.
         """
@@ -162,7 +165,7 @@ class Testbed(Cluster):
     async def call_owner(
         self, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None
     ) -> Any:
-        """Call a remote function on the node that owns ``key`` on the ring, and return its value.
+        """Call a remote function on the node that owns ``key`` on the consistent-hashing ring, and return its value.
 
         If that node is down, the next owner is called. Raises what the function raises.
         """
@@ -195,14 +198,17 @@ class Testbed(Cluster):
     install_sync = sync_twin(install)
 
     async def locate(self, key: str | bytes) -> dict[str, Any]:
-        """Return a key's position on the ring: ``{"key", "token": 16 hexadecimal digits, "owners": [node, ...]}``."""
+        """Return a key's position (token) on the consistent-hashing ring, and the nodes that own it.
+
+        The result is ``{"key", "token": 16 hexadecimal digits, "owners": [node, ...]}``.
+        """
         text = key if isinstance(key, str) else key.decode()
         return dict((await self._connected().call("admin", "locate", text, repeatable=True)).value)
 
     locate_sync = sync_twin(locate)
 
     async def locate_file(self, path: str) -> dict[str, Any]:
-        """Return which nodes own a file's directory entry and its chunks, and which nodes hold the chunks now."""
+        """Return which nodes should store a file's directory entry and chunks, and which hold the chunks now."""
         return dict((await self._connected().call("admin", "locate_file", path, repeatable=True)).value)
 
     locate_file_sync = sync_twin(locate_file)
@@ -278,7 +284,10 @@ class Testbed(Cluster):
         )  # fmt: skip
 
     async def _refresh_arcs(self, statuses: Mapping[str, dict[str, Any]]) -> None:
-        """Update the cached ring arcs from the node with the newest view, if the epoch or the placement changed."""
+        """Update the cached token ranges of the consistent-hashing ring and their owners, if they may have changed.
+
+        They are fetched from the node with the newest membership view, when its epoch or placement policy is new.
+        """
         name = newest_reporter(statuses)
         if name is None:
             return

@@ -29,9 +29,9 @@ class WriteOutcome:
 
 
 def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> WriteOutcome:
-    """Describe a failed test write: how many voters ``node`` can reach, and whether the file may have been written.
+    """Describe a failed test write: how many Raft voters ``node`` can reach, and whether it may have written the file.
 
-    ``seen`` is a snapshot of the cluster.
+    ``seen`` is a snapshot of the cluster's status.
     """
     voters = len(seen["nodes"])
     reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)

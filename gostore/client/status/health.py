@@ -206,7 +206,7 @@ def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:
 
 
 def notes(answers: Mapping[str, Status]) -> list[str]:
-    """Return non-urgent warnings: settings that differ between nodes, and disks that corrupt data."""
+    """Return non-urgent warnings about a cluster: settings that differ between nodes, and disks that corrupt data."""
     warnings = []
     for name, status in answers.items():
         if healed := status["repair"].get("healed"):

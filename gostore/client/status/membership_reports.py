@@ -9,19 +9,25 @@ Status = Mapping[str, Any]
 
 
 def newest_reporter(statuses: Mapping[str, Status]) -> str | None:
-    """Return the node whose status has the highest epoch (the first one in a tie), or None if there is no status."""
+    """Return the node whose status report has the highest membership epoch, or None if there is no report.
+
+    In a tie, the first such node is returned.
+    """
     return max(statuses, key=lambda name: int(statuses[name]["epoch"]), default=None)
 
 
 class MemberReports:
-    """The latest reported state of each member. A report with a lower epoch than the stored one is ignored."""
+    """The latest reported membership state of each node, such as ``online``.
+
+    A report with a lower membership epoch than the stored one is ignored.
+    """
 
     def __init__(self) -> None:
         self._reports: dict[str, tuple[int, str]] = {}
 
     @property
     def epoch(self) -> int:
-        """The highest epoch that was reported; 0 before the first report."""
+        """The highest membership epoch that any node has reported; 0 before the first report."""
         return max((epoch for epoch, _ in self._reports.values()), default=0)
 
     def hear(self, member: str, epoch: int, state: str) -> None:
@@ -30,7 +36,7 @@ class MemberReports:
             self._reports[member] = (epoch, state)
 
     def hear_all(self, status: Status) -> None:
-        """Record the states of all members from a node's status."""
+        """Record the membership states of all cluster members, as one node's status report lists them."""
         for member, facts in status["members"].items():
             self.hear(member, status["epoch"], facts["state"])
 

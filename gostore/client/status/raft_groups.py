@@ -39,7 +39,10 @@ def merged_groups(told: Told, *, fresh: Collection[str], alive: Collection[str])
 
 
 def with_leader(group: dict[str, Any], leader: str, term: int) -> dict[str, Any]:
-    """Return the group updated for the election of ``leader`` in ``term``, or the same object if that is not new."""
+    """Return a copy of a Raft group's description, updated for the election of ``leader`` in ``term``.
+
+    Returns ``group`` itself if it already has a later term, or a leader in this term.
+    """
     if term < group["term"] or (term == group["term"] and group["leader"] is not None):
         return group
     replicas = {
@@ -92,7 +95,7 @@ def _merged(name: str, reports: Told, fresh: Collection[str], alive: Collection[
 
 
 def _decides_alone(group: Mapping[str, Any]) -> str | None:
-    """Return the group's only voter, whose loss stops the group, or None if there are several.
+    """Return a Raft group's only voter, whose loss stops the group, or None if there are several.
 
     During a membership change, the outgoing voters count too.
     """
@@ -101,7 +104,7 @@ def _decides_alone(group: Mapping[str, Any]) -> str | None:
 
 
 def _leader(fresh_reports: Told, alive: Collection[str]) -> str | None:
-    """Return the group's leader in the highest term, or None.
+    """Return a Raft group's leader in the highest term, or None.
 
     This is a node that reports itself as leader, or a live node that has not replied yet and that others follow. A dead
     or paused node is never returned: others follow it only until they notice and hold an election.
@@ -132,7 +135,10 @@ def _state(fresh_reports: Told, leader: str | None, voters: Collection[str], ali
 def _position(
     own: Mapping[str, Any] | None, seen: Mapping[str, Any] | None, best: Mapping[str, Any], *, answers: bool
 ) -> dict[str, Any]:
-    """Return the state and log position of one replica, from its own report (``own``) and the leader's (``seen``)."""
+    """Return the replication state and log position of one replica of a Raft group, for the cluster's status.
+
+    They are merged from the replica's own report (``own``) and the leader's report about it (``seen``).
+    """
     replica = {key: own[key] for key in ("role", "term", "applied", "snapshot", "installed")} if own else {}
     if own and answers:  # Groups of other replication policies have neither field.
         replica |= {"vote": own.get("vote"), "timer": own.get("timer")}

@@ -45,7 +45,10 @@ def snapshot(
     groups: Sequence[Mapping[str, Any]],
     replication: str | None,
 ) -> dict[str, Any]:
-    """Assemble the status snapshot of a cluster. ``facts`` has an entry for each node, in launch order."""
+    """Assemble a cluster's status snapshot, the JSON document from which the cluster is drawn.
+
+    ``facts`` has the process state and latest status report of each node, in launch order.
+    """
     known = {fact.name: fact.status for fact in facts if fact.status}
     answered = {fact.name: fact.status for fact in facts if fact.status and not fact.stale}
     fresh = list(answered.values())

@@ -20,12 +20,12 @@ Condition = Callable[[Statuses], Missing]
 
 
 def successful_statuses(statuses: Statuses) -> dict[str, Status]:
-    """Return the statuses of the nodes that replied, without the errors."""
+    """Return the status reports of the nodes that replied to a status query, omitting the nodes that gave an error."""
     return {name: status for name, status in statuses.items() if not isinstance(status, GoStoreError)}
 
 
 def silent(statuses: Statuses) -> Missing:
-    """Return a ``(node, reason)`` pair for each node that did not reply."""
+    """Return a ``(node, reason)`` pair for each node that did not reply to a status query."""
     return [
         (name, f"does not answer ({status.code})")
         for name, status in statuses.items()

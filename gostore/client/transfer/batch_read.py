@@ -21,7 +21,7 @@ ODD_NAMES: Final = ("", ".", "..")
 
 
 async def read_together(connection: Connection, paths: Sequence[str]) -> list[Known]:
-    """Read files of one directory with one request. Return ``(header, content)`` or None for each path.
+    """Read files of one directory with one request. Return ``(metadata, content)`` or None for each path.
 
     None means that the file must be read individually. Raises the same errors as :meth:`Connection.call`.
     """

@@ -1,9 +1,9 @@
-"""Reads a large file directly by the names of its chunks, using the header that came with the first read.
+"""Reads a large file directly by the names of its chunks, using the metadata that came with the first read.
 
-A read by path makes the node fetch the file's header, with the names of all chunks, from the leader of a shard. If done
-for every range, this lookup is a third of the work. However, only a read by path detects that the file was replaced, so
-some ranges, and always the last one, are still read by path. Each range is requested from a node that should hold its
-chunks, because any other node would have to fetch them first.
+A read by path makes the node fetch the file's metadata (header), with the names of all chunks, from the leader of a
+shard. If done for every range, this lookup is a third of the work. However, only a read by path detects that the file
+was replaced, so some ranges, and always the last one, are still read by path. Each range is requested from a node that
+should hold its chunks, because any other node would have to fetch them first.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str,
 
 
 async def read_parts(connection: Connection, piece: ReadRange, via: str | None) -> bytes | memoryview | None:
-    """Read a range by the names of its chunks, or return None if the caller must read it by path.
+    """Read a byte range of a file by the names of its chunks, or return None if the caller must read it by path.
 
     Raises the same errors as :meth:`Connection.call`.
     """

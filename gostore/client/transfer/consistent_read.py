@@ -1,7 +1,7 @@
 """Keeps a read that spans several requests consistent while other clients write the file.
 
-A file that has only been appended to still contains its old content. The old header names each chunk by its checksum,
-so the client can read the same ranges from the newest version and verify that they are unchanged.
+A file that has only been appended to still contains its old content. The file's old metadata (header) names each chunk
+by its checksum, so the client can read the same ranges from the newest version and verify that they are unchanged.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from gostore.core.errors import Conflict
 
 
 def check_same(path: str, known: Mapping[str, Any], now: Mapping[str, Any]) -> None:
-    """Raise :class:`Conflict` unless the headers ``known`` and ``now`` describe the same content.
+    """Raise :class:`Conflict` unless the file metadata ``known`` and ``now`` describe the same content.
 
     The checksums are compared, because version numbers restart at 1 when a file is replaced by another, and the ETag
     also changes with the attributes.
@@ -26,7 +26,9 @@ def check_same(path: str, known: Mapping[str, Any], now: Mapping[str, Any]) -> N
 async def read_verified(
     path: str, known: Mapping[str, Any], offset: int, size: int, read: Callable[[int, int], Awaitable[bytes]]
 ) -> bytes:
-    """Read a range from the newest version of a file, and verify it against the checksums of the header ``known``.
+    """Read a range from the newest version of a file, and verify that the range has not changed.
+
+    ``known`` is the file's metadata (header) from an earlier read, with the expected checksums.
 
     ``read(offset, size)`` reads from the newest version, and is called for one chunk at a time. Raises
     :class:`Conflict` if the content differs.

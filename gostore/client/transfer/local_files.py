@@ -45,12 +45,12 @@ def show(path: Local) -> str:
 
 
 def attributes(status: os.stat_result) -> dict[str, Any]:
-    """Return the attributes of a local file that its header stores: permission bits and modification time."""
+    """Return the attributes of a local file that the cluster stores: permission bits and modification time."""
     return {"mode": stat.S_IMODE(status.st_mode) & 0o777, "modified_ns": status.st_mtime_ns}
 
 
 def apply(path: Local, header: dict[str, Any], *, link: bool = False) -> None:
-    """Set the permissions and modification time of a local path from its header, ignoring failures."""
+    """Set the permissions and modification time of a local path from a stored file's metadata, ignoring failures."""
     # This fails if another user owns the file, the file system lacks these attributes, or the time is out of range.
     with suppress(OSError, NotImplementedError, OverflowError):
         if "mode" in header and not link:
@@ -118,9 +118,9 @@ def may_write_cluster_data(root: Local) -> bool:
 def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[BinaryIO]:
     """Yield a temporary file that atomically replaces ``path`` if the block ends without an error.
 
-    ``header``: the attributes to set; see :func:`apply`. ``follow``: if ``path`` is a symbolic link, replace its target
-    instead of the link; and write directly to a device or pipe (see :func:`is_stream`), which is otherwise rejected.
-    Raises :class:`BadRequest`, with the path in its message.
+    ``header``: file metadata with the permissions and modification time to set; see :func:`apply`. ``follow``: if
+    ``path`` is a symbolic link, replace its target instead of the link; and write directly to a device or pipe (see
+    :func:`is_stream`), which is otherwise rejected. Raises :class:`BadRequest`, with the path in its message.
     """
     encoded, header = os.fsencode(path), header or {}
     try:
@@ -171,7 +171,10 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
 
 
 def _status(path: bytes, *, follow: bool) -> os.stat_result | None:
-    """Return the path's ``stat`` result, or None if it is missing or a link to be replaced. Raises ``OSError``."""
+    """Return the ``stat`` result of a local path, or None if the path is missing.
+
+    Without ``follow``, a symbolic link also gives None, because it is to be replaced. Raises ``OSError``.
+    """
     try:
         status = os.stat(path, follow_symlinks=follow)
     except FileNotFoundError:
@@ -210,7 +213,7 @@ def _draft(folder: bytes, *, must: bool) -> BinaryIO | None:
 def draft_name(folder: bytes) -> bytes:
     """Return an unused path for a temporary file in ``folder``.
 
-    Leftovers of killed processes are skipped, because in a container every run may get the same process id.
+    Leftovers of killed processes are skipped, because in a Docker container every run may get the same process id.
     """
     while True:
         name = os.path.join(folder, b".gostore-%d-%d.part" % (os.getpid(), next(_DRAFTS)))

@@ -42,7 +42,9 @@ def stored_path(path: str) -> str:
 
 
 def write_options(**given: Any) -> dict[str, Any]:
-    """Return the write options in the form that the remote functions take, omitting those that are None or empty."""
+    """Return the options of a file write in the form that the remote functions take, omitting those that are None or
+    empty.
+    """
     if mtime.NEAR in given:
         given |= mtime.pack(given.pop(mtime.NEAR))
     return {name: value for name, value in given.items() if value is not None and value != ""}
@@ -50,7 +52,7 @@ def write_options(**given: Any) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class _FileWrite:
-    """The arguments of one write request.
+    """The arguments of one request to write a file.
 
     ``place`` is ``[offset, truncate]`` for a partial write, or None to replace the whole file.
     """
@@ -95,7 +97,7 @@ class FileWriter:
     async def write(
         self, path: str, source: BinaryIO, type_: str, options: dict[str, Any], place: list[Any] | None, via: str | None
     ) -> Header:
-        """Write a whole file, or the part given by ``place`` (``[offset, truncate]``), and return the new header.
+        """Write a whole file, or the part given by ``place`` (``[offset, truncate]``), and return its new metadata.
 
         Small content is sent in one request, and larger content is streamed. The write has a unique request id, so it
         takes effect at most once even if it is retried at other nodes.
@@ -215,7 +217,7 @@ class FileWriter:
         size = 0
 
         async def add(piece: bytes = b"") -> None:
-            """Send the next block. An empty block only keeps the upload alive."""
+            """Send the next block of the file's content to the node. An empty block only keeps the upload alive."""
             nonlocal size
             size = (await connection.call_alive(node, "fs", "append", upload, size, what=path, data=piece)).value
 

@@ -88,7 +88,10 @@ class UploadTotals:
 async def store_files(
     fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int, progress: Progress
 ) -> UploadTotals:
-    """Upload local files and symbolic links below ``base``. Their directories must already exist in the cluster."""
+    """Upload local files and symbolic links to the cluster's directory ``base``, and return the totals.
+
+    Their directories must already exist in the cluster.
+    """
     stored = UploadTotals()
 
     async def store_group(group: list[Entry]) -> None:
@@ -207,7 +210,10 @@ async def _get_tree(
     in_flight: int,
     progress: Progress,
 ) -> dict[str, Any]:
-    """Download a tree, but defer the permissions and times of its directories by appending them to ``folders``."""
+    """Download a directory tree from the cluster, except for the permissions and times of its directories.
+
+    Each local directory is appended to ``folders`` with its metadata, so that the caller can set these last.
+    """
     files: list[tuple[str, bytes, ListedEntry]] = []
     root = os.fsencode(target)
     into_cluster = may_write_cluster_data(root)
@@ -287,7 +293,10 @@ def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool
 async def get_file(
     fs: FsHandle, path: str, target: Local, *, progress: Progress, follow: bool = True, known: Known = None
 ) -> int:
-    """Download one file and return its size (see :meth:`FsHandle.get`). ``known``: its prefetched header and data."""
+    """Download one file and return its size (see :meth:`FsHandle.get`).
+
+    ``known`` holds the file's metadata and data if they were prefetched.
+    """
     if known is not None:
         header, data = known
         with atomic_replace(target, header, follow=follow) as out:

@@ -47,7 +47,7 @@ class ListedEntry(NamedTuple):
 
     @classmethod
     def from_header(cls, header: dict[str, Any]) -> ListedEntry:
-        """Create an entry from a header that :meth:`FsHandle.list` returned."""
+        """Create an entry from the metadata of a file or directory that :meth:`FsHandle.list` returned."""
         common_fields = header["name"], header.get("mode"), modified.unpack(header)
         if header["directory"]:
             return cls("dir", *common_fields)

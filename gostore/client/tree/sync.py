@@ -112,7 +112,7 @@ def _may_have_changed(local: Entry, entry: ListedEntry, *, upload: bool) -> bool
 
 
 def _same(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
-    """Return whether a local entry and a cluster entry of the same kind are equal, so that no copy is needed."""
+    """Return whether a local file, link or directory equals its counterpart in the cluster, and needs no copy."""
     status = local.status
     mode = status.st_mode & 0o777
     if local.kind == "dir":
@@ -161,7 +161,7 @@ def plan(
     ancestors = {path[:end]: None for path in unreadable for end, character in enumerate(path) if character == "/"}
 
     def known_whole(path: str) -> bool:
-        """Return whether everything that deleting this path would remove has been read."""
+        """Return whether deleting this path is safe in a synchronization: the local scan read all that it affects."""
         return not (
             "" in unreadable or path in unreadable or _below(path, unreadable) or (path in ancestors and not upload)
         )

@@ -140,7 +140,10 @@ def _same(key: Any, value: Any) -> bool:
 
 
 def _theory(published: Callable[..., float], rows: pd.DataFrame) -> float | None:
-    """Evaluate the theoretical formula ``published`` for the settings of ``rows``. Return None if there are no rows."""
+    """Return the value that the formula ``published`` predicts for a parameter sweep's ``rows``, or None without rows.
+
+    The formula's arguments are taken from the columns of the first row.
+    """
     names = accepted_arguments(published, [str(name) for name in rows.columns if name != SAMPLES], "published")
     return float(published(**{name: rows.iloc[0][name] for name in names})) if len(rows) else None
 

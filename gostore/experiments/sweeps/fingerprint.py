@@ -16,7 +16,7 @@ from gostore.usercode.module_origin import is_own
 
 
 def source_of(function: Callable[..., Any], *more: object) -> CodeFingerprint:
-    """Return the fingerprint of all code that ``function`` and ``more`` use.
+    """Return a fingerprint (hash) of all code that ``function`` and ``more`` use, to detect outdated sweep results.
 
     It describes the modules as they are in this process, which is also how the sweep's workers see them. Their files
     may differ, for example after ``settings.SIZE = 3`` or after an edit without a reload.

@@ -241,7 +241,7 @@ def _published(
 
 
 def _finish(ax: Axes, x: str, y: str | None, rows: pd.DataFrame, look: PlotDimensions, *, many: bool) -> None:
-    """Set the axis labels, ticks and grid. ``many`` means that runs have several samples each."""
+    """Set the axis labels, ticks and grid. ``many`` means that each run of the sweep has several measurements."""
     from matplotlib.ticker import AutoLocator, MaxNLocator
 
     ax.set_xlabel(label_of(x), fontsize=look.label)

@@ -35,7 +35,7 @@ def python_of(version: str) -> str:
 
 
 class Records:
-    """The finished rows of a sweep, stored in a file unless ``path`` is None.
+    """The results of a parameter sweep's finished runs, one row each, stored in a file unless ``path`` is None.
 
     Use it as a context manager, which locks the file against other sweeps.
     """
@@ -51,7 +51,10 @@ class Records:
         """The latest source hash among these rows, for each combination of settings."""
 
     def __enter__(self) -> Self:
-        """Open and read the file. Raises :class:`BadRequest` if it has other content, or another sweep is using it."""
+        """Open the parameter sweep's results file and read its rows.
+
+        Raises :class:`BadRequest` if it has other content, or another sweep is using it.
+        """
         if self._path is not None:
             with ExitStack() as stack:
                 self._file = stack.enter_context(open_result_file(self._path))
@@ -100,7 +103,9 @@ class Records:
         self.add(reused)
 
     def _of_another_python(self, settings: str, seed: int, source: CodeFingerprint) -> Row | None:
-        """Return the equivalent row from another version of Python, whose bytecode gives a different source hash.
+        """Return the stored sweep result that another version of Python computed with the same code, or None.
+
+        Its bytecode gives the code a different fingerprint.
 
         Rows are matched by the hash of their source text. Earlier releases did not store that hash; their rows match if
         they belong to the latest source, and a warning names their version.

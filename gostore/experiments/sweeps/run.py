@@ -156,7 +156,10 @@ def collect_tables(tables: list[Any]) -> Iterator[None]:
 
 
 class _Plan:
-    """The plan of a sweep: one row per combination of settings and seed. ``keys`` holds the row IDs in order."""
+    """The plan of a parameter sweep: one row (function call) per combination of settings and seed.
+
+    ``keys`` holds the row IDs in order.
+    """
 
     def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequence[int]) -> None:
         columns = _columns(settings)
@@ -189,7 +192,7 @@ class _Plan:
         return [Job(number, self._packed[index], seed) for number, (index, seed) in enumerate(self._rows)]
 
     def check_names(self, values: Mapping[str, Any]) -> None:
-        """Raise :class:`BadRequest` if a name in the function's result clashes with an existing column."""
+        """Raise :class:`BadRequest` if a name in the swept function's result clashes with a column of the table."""
         taken = {*self._labels[0], "seed", *RESERVED, NODE_FAILURES}
         if clash := next((name for name in values if name in taken), ""):
             raise BadRequest(f"the function returns {clash!r}, which is a column already; call it something else")
@@ -225,8 +228,8 @@ def _gather(
 ) -> tuple[dict[Key, Row], dict[int, Outcome], bool]:
     """Record the outcomes of a sweep's jobs as they arrive, and advance the progress bar.
 
-    Returns the rows whose job was lost (not saved, because a retry may succeed), the second results of rows that were
-    run twice, and whether the user interrupted the sweep.
+    Returns the rows whose worker process died or timed out (not saved, because a retry may succeed), the second results
+    of rows that were run twice, and whether the user interrupted the sweep.
     """
     lost: dict[Key, Row] = {}
     second_results: dict[int, Outcome] = {}
@@ -256,9 +259,9 @@ def _without_values(lost: LostJob) -> Outcome:
 def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
     """Repeat the call of one sweep row in this process, and return its result or raise its exception.
 
-    ``row`` is the row (``table.loc[3]``) or its token. ``settings`` supplies the values that the token holds only by
-    name, such as classes. Raises :class:`BadRequest` if one of these is missing or the token is invalid. Warns if the
-    function has changed since the row was computed.
+    ``row`` is the row (``table.loc[3]``) or its ``token`` column, a string that identifies the call. ``settings``
+    supplies the values that the token holds only by name, such as classes. Raises :class:`BadRequest` if one of these
+    is missing or the token is invalid. Warns if the function has changed since the row was computed.
     """
     text = row if isinstance(row, str) else row["token"]
     name, labels, seed, source = _parse(str(text))
@@ -382,7 +385,10 @@ def _label(value: Any) -> Any:
 
 
 def _is_name(label: Any) -> bool:
-    """Return whether a label is or contains a ``<name>`` placeholder for a value that the row cannot store."""
+    """Return whether a setting's value in a sweep's table is or contains a ``<name>`` placeholder.
+
+    A placeholder stands for a value that the table cannot store, such as a class.
+    """
     if isinstance(label, list | dict):
         return any(map(_is_name, label.values() if isinstance(label, dict) else label))
     return isinstance(label, str) and label.startswith("<")
@@ -400,7 +406,7 @@ def _doubles(todo: Sequence[Job]) -> list[Job]:
 
 
 def _differences(again: Mapping[int, Outcome], rows: Mapping[int, Row | None]) -> list[str]:
-    """Return the names of the columns whose values differ between two runs of the same row."""
+    """Return the names of the results that differ between two calls of the swept function with equal arguments."""
     columns: dict[str, None] = {}
     for number, outcome in again.items():
         row = rows[number]
@@ -465,7 +471,9 @@ def _parse(text: str) -> tuple[str, dict[str, Any], int, str]:
 
 
 def _error_of(row: Mapping[str, Any], *, allow_failures: bool) -> str:
-    """Return a row's error text, which includes its node failures unless they are allowed. Empty means success.
+    """Return the error text of one run of a sweep, including failures of its nodes unless they are allowed.
+
+    Empty means success.
 
     The results file stores values and node failures separately, because a later call may allow failures.
     """

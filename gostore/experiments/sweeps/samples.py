@@ -55,7 +55,10 @@ class OmittedRuns:
 
 
 def has_failed(table: pd.DataFrame) -> pd.Series[bool]:
-    """Return whether each row failed. An error of NaN, as in a table read from a CSV file, counts as no error."""
+    """Return whether the run in each row of a sweep's table failed.
+
+    An error of NaN, as in a table read from a CSV file, counts as no error.
+    """
     if "error" not in table.columns:
         return table.index.to_series().map(lambda _: False).astype(bool)
     return table["error"].notna() & (table["error"] != "")
@@ -115,7 +118,7 @@ def _samples(value: Any, column: str) -> list[float]:
 
 
 def _names_of_runs(rows: pd.DataFrame) -> pd.Series[Any] | None:
-    """Return a key per row that is equal for the rows of one run, or None if every row is a separate run."""
+    """Return a key for each row of a sweep's table that identifies its run, or None if every row is a separate run."""
     if "token" in rows.columns and rows["token"].notna().all():
         return rows["token"]
     if "seed" not in rows.columns:
@@ -129,7 +132,10 @@ def _before_seed(table: pd.DataFrame) -> list[str]:
 
 
 def settings_of(table: pd.DataFrame) -> list[str]:
-    """Return the names of the setting columns, which precede ``seed``. A table not made by a sweep has none."""
+    """Return the names of the columns that hold a parameter sweep's settings, which precede ``seed``.
+
+    A table not made by a sweep has none.
+    """
     return _before_seed(table) if {"seed", "token"} <= {*table.columns} else []
 
 
@@ -171,7 +177,10 @@ def drop_missing(samples: Iterable[float]) -> list[float]:
 
 
 def values_of(runs: Iterable[Sequence[float]], measure: Callable[[Sequence[float]], float]) -> list[float]:
-    """Reduce each run to one value: its only sample, or ``measure`` of its samples. Skip runs without any."""
+    """Return one value for each run of a sweep: its only measurement, or ``measure`` of its measurements.
+
+    Runs without any measurement are skipped.
+    """
     valid_runs = [samples for each in runs if (samples := drop_missing(each))]
     return [samples[0] if len(samples) == 1 else measure(samples) for samples in valid_runs]
 
