@@ -180,7 +180,10 @@ def check(
 
 
 def _specification(model: Any, run: Any, kinds: Mapping[str, str | None] | None, initial: Any) -> Specification:
-    """Build the specification for the arguments of :func:`check`. Keyword arguments replace a given one's fields."""
+    """Return the :class:`Specification` (scenario and properties) that the arguments of :func:`check` describe.
+
+    If ``model`` is already a specification, ``kinds`` and ``initial`` replace its fields when they are given.
+    """
     if not isinstance(model, Specification):
         scenario = {"nodes": tuple(run.nodes), "channels": run.channels} if hasattr(run, "channels") else {}
         return Specification(check=model, initial=initial, kinds=kinds, **scenario)
@@ -216,7 +219,7 @@ def _combined(answers: Sequence[Answer]) -> Answer:
 
 
 def _check_observations(source: Any, run: Any, spec: Specification, strict: bool, steps_max: int) -> Answer:
-    """Check ``spec.check`` on ``source``, which is a history or a list of deliveries."""
+    """Check a client history or a list of delivered values against the property ``spec.check``; return the result."""
     if not isinstance(source, History):
         return _check_deliveries(source, run, spec if spec.check is not None else spec.replace(check="order"))
     if isinstance(spec.check, Delivered) or (isinstance(spec.check, str) and spec.check in CHECKS):
@@ -253,7 +256,7 @@ def judge(
 
 
 def answer_for(history: History, result: Linearizability | Serializability, strict: bool, steps_max: int) -> Answer:
-    """Convert the result that :func:`judge` gave for these arguments into an :class:`Answer`.
+    """Convert the result of a linearizability or serializability check into the :class:`Answer` of ``gs.check``.
 
     A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
     """
@@ -289,7 +292,7 @@ def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> 
 
 
 def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
-    """Evaluate an invariant on the nodes' objects. Return a description of the violation, or "" if it holds.
+    """Evaluate an invariant on the nodes' instances of a protocol class. Describe the violation, or return "".
 
     An invariant is written in one of two styles. It may return what is wrong, as a string or a collection: None, "" and
     an empty collection then mean that it holds. Or it may be a predicate: True means that it holds, and False that it

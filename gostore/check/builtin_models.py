@@ -37,7 +37,10 @@ def _done(operation: Operation) -> Operation:
 
 
 def first_items(model: str, value: Any) -> Iterable[Any]:
-    """Validate and return the initial items of a collection model. Raises :class:`BadRequest` for a non-collection."""
+    """Validate and return the initial items for the model of a queue, set or log.
+
+    Raises :class:`BadRequest` for a non-collection.
+    """
     if isinstance(value, list | tuple | set | frozenset):
         return value
     raise BadRequest(f"a {model} begins with a list of values, such as initial=[1, 2], not with {value!r:.60}")
@@ -125,14 +128,14 @@ class Queue(BuiltinModel):
 
 @dataclass(slots=True)
 class _DrainStep(Operation):
-    """Step number ``index`` of a drain: the dequeue of one item, or finally the drain's look at the empty queue."""
+    """One atomic step of draining a queue: the dequeue of item ``index``, or finally finding the queue empty."""
 
     _: KW_ONLY
     index: int
 
 
 class DrainedQueue(BuiltinModel):
-    """The model of a queue for a history with drains, whose steps may interleave with other operations.
+    """The sequential specification of a queue whose ``drain`` (dequeue all) may interleave with other operations.
 
     Each step of a drain becomes an operation with the drain's interval. To keep the steps in order, the state pairs the
     items of the queue with the set of (drain, index of its next step).

@@ -64,7 +64,7 @@ class _HashableState:
 
 
 def _content(value: Any) -> Any:
-    """Return a hashable value that is equal for two values only if ``step`` cannot tell them apart.
+    """Return a hashable value that is equal for two values only if a user-defined model cannot tell them apart.
 
     Python's equality is too coarse for that: it ignores the order of a dictionary, and equates 1, 1.0 and True.
     """
@@ -115,7 +115,7 @@ def _is_plain(value: Any) -> bool:
 
 
 def _kept(state: Any) -> State:
-    """Return the state in a form that hashes by content, wrapping it in :class:`_HashableState` if necessary."""
+    """Return a user-defined model's state in a form hashed by content, using :class:`_HashableState` if necessary."""
     return state if _is_plain(state) else _HashableState(state)
 
 
@@ -154,7 +154,7 @@ class CustomModel:
         return self._model
 
     def starting(self, value: Any) -> Self:
-        """Return a copy of the model with the initial state ``value``."""
+        """Return a copy of the sequential specification with the initial state ``value``."""
         model = copy(self)
         model.initial = _kept(value)
         return model
@@ -169,7 +169,10 @@ class CustomModel:
         return call
 
     def step(self, state: State, call: Call) -> State | RefusedType:
-        """Return the cached or computed result of the user's ``step``. Raises :class:`BadRequest` if that raises."""
+        """Return the state after ``call`` under the user's sequential specification, or ``REFUSED`` if impossible.
+
+        Results are cached. Raises :class:`BadRequest` if the user's ``step`` method raises.
+        """
         after = self._steps.get((state, call))
         if after is None:
             after = self._step(state, call)
@@ -196,5 +199,5 @@ class CustomModel:
 
 
 def wrap_custom_model(model: Any) -> Model:
-    """Wrap a user-defined model in :class:`CustomModel`. Return any other argument unchanged."""
+    """Wrap a user-defined sequential specification in :class:`CustomModel`. Return any other argument unchanged."""
     return CustomModel(model) if is_custom_model(model) else model

@@ -186,6 +186,9 @@ class Delivered:
     function: Callable[[Mapping[str, list[Any]]], str | None]
 
     def __call__(self, deliveries: Iterable[Any]) -> str:
-        """Return the violation in ``deliveries``, or "". They are in order, and each has a ``node`` and a ``value``."""
+        """Run the user's check on the values that the nodes delivered; return a description of the violation, or "".
+
+        ``deliveries`` are in order, and each has a ``node`` and a ``value``.
+        """
         nodes = by_node(deliveries)
         return self.function({node: [delivery.value for delivery in own] for node, own in nodes.items()}) or ""

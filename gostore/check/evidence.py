@@ -17,7 +17,7 @@ from gostore.core.verdict import CheckCoverage
 
 
 def why_nodes_failed(failures: Sequence[str]) -> str:
-    """Describe the exceptions of which nodes died, given the description of each."""
+    """Return a clause on the first exception in ``failures`` of which a node died, counting the others, or ""."""
     if not failures:
         return ""
     more = f" (and {len(failures) - 1:,} more)" if len(failures) > 1 else ""
@@ -26,7 +26,7 @@ def why_nodes_failed(failures: Sequence[str]) -> str:
 
 
 def why_history_inconclusive(history: History, result: Linearizability | Serializability) -> str:
-    """Explain why a history in which the checker found no violation does not show that the property holds."""
+    """Return the reason why a history without a detected violation does not show that the property holds, or ""."""
     if reason := why_nodes_failed(history.node_failures()) or _why_nothing_judged(history, result):
         return reason
     if result.fine:
@@ -52,7 +52,7 @@ def _why_nothing_judged(history: History, result: Linearizability | Serializabil
 def history_coverage(
     history: History, result: Linearizability | Serializability, strict: bool, steps_max: int
 ) -> CheckCoverage:
-    """Record what the check of a history has covered."""
+    """Return what the check of a history covered: the property, the step budget, and counts of operations and keys."""
     seen = {"operations": len(history), "completed": sum(operation.known for operation in history)}
     if isinstance(result, Serializability):
         name = "strict serializability" if strict else "serializability"
@@ -72,7 +72,10 @@ def correct_nodes(run: Any, deliveries: Iterable[Delivery]) -> list[str]:
 
 
 def why_unfinished(run: Any) -> str:
-    """Explain why more deliveries are to be expected in a protocol cluster. Only a simulation knows its messages."""
+    """Return why a protocol's nodes may still deliver more values (a paused node, messages in flight), or "".
+
+    Messages in flight are known only in a simulation.
+    """
     if paused := [name for name in run.nodes if run.life_of(name) == "paused"]:
         return f"{paused[0]} is paused"
     return "messages are still in flight" if hasattr(run, "under_way") and run.under_way() else ""

@@ -136,7 +136,7 @@ class History:
         return self._saved_failures or failures_of(self.run)
 
     def derive(self, model: str, operations: Iterable[Operation]) -> History:
-        """Return a history of the same run that has other operations, for checking against ``model``."""
+        """Return a new history with these ``operations`` and ``model``, keeping the run's seed and node failures."""
         derived = History(model)
         derived.operations = list(operations)
         derived.seed, derived.run, derived._saved_failures = self.seed, self.run, self._saved_failures

@@ -44,7 +44,10 @@ _EMPTY: Final = {freeze(value): value for value in EMPTY}
 
 
 def with_initial_value(model: Model, value: Any) -> Model:
-    """Return a copy of the model with the initial value ``value``. Raises :class:`BadRequest` if unsupported."""
+    """Return a copy of a sequential specification with the initial value ``value``.
+
+    Raises :class:`BadRequest` if the specification does not support this.
+    """
     starting = getattr(model, "starting", None)
     if starting is None:
         raise BadRequest(f"the model {model.name} has its own initial state; change its attribute initial instead")

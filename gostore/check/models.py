@@ -36,7 +36,7 @@ REFUSED: Final = RefusedType()
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """An operation in the hashable form that a model steps through.
+    """An operation in the hashable form that a sequential specification applies to its state.
 
     ``known`` is false if the result is unknown. ``reads`` is true if the operation does not change the object.
     Operations with a ``rank`` above 0 must be linearized in the order of their ranks, though others may come between
@@ -131,8 +131,9 @@ class BuiltinModel:
         return operation.result is False and operation.kind in self.rejectable
 
     def fitted(self, operations: Iterable[Operation]) -> BuiltinModel:
-        """Return a model specialized for these operations. Some models have simpler rules if certain values never
-        occur.
+        """Return this sequential specification specialized for these operations.
+
+        Some specifications have simpler rules if certain values never occur.
         """
         return self
 
@@ -144,7 +145,10 @@ class BuiltinModel:
         raise NotImplementedError
 
     def starting(self, value: Any) -> Self:
-        """Return a copy of the model with the initial value ``value``. Raises :class:`BadRequest` if it is invalid."""
+        """Return a copy of the sequential specification with the initial value ``value``.
+
+        Raises :class:`BadRequest` if the value is invalid.
+        """
         model = copy(self)
         model.initial = self._first(value)
         return model
@@ -268,7 +272,10 @@ class StoredObject(BuiltinModel):
         raise operation_error(operation, "get -> [VALUE, VERSION], set VALUE -> VERSION or delete -> VERSION")
 
     def _rank(self, operation: Operation) -> int:
-        """Return a rank that orders the write of a version before its reads, and those before any higher version."""
+        """Return an operation's place in the order that object versions imply, or 0 if it has no known version.
+
+        The write of a version ranks before its reads, and those before any higher version.
+        """
         if operation.kind == "get":
             version = operation.result[1]
             return 2 * version + 1 if version else 0
@@ -307,7 +314,7 @@ registers.
 
 
 def model_named(name: str) -> Model:
-    """Return the built-in model ``name``. If there is none, raise a :class:`BadRequest` that lists the names."""
+    """Return the built-in sequential specification ``name``, or raise a :class:`BadRequest` that lists the names."""
     if name not in MODELS:
         raise BadRequest(f"there is no model {name!r}; there are {', '.join(MODELS)}")
     return MODELS[name]

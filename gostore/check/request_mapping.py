@@ -1,4 +1,4 @@
-"""Map the client requests of a protocol cluster to the operations of a model.
+"""Map the client requests to a user's protocol to the operations of a model (a sequential specification).
 
 A protocol cluster records each request as it was made: its name, its arguments and its target node. A model has one
 name for each operation, but protocol authors choose their own. :data:`NAMES` holds the common synonyms, and the
@@ -111,7 +111,10 @@ def _with_unnamed_clients(history: History) -> list[Operation]:
 
 
 def _for_own(history: History, model: CustomModel, kinds: Mapping[str, str | None]) -> History:
-    """Convert requests for a user-defined model. A single argument is passed as it is, and several as a list."""
+    """Convert client requests to the operations of a user-defined sequential specification.
+
+    A single argument is passed as it is, and several as a list.
+    """
     converted = []
     for operation in history:
         kind = kinds.get(operation.kind, operation.kind)

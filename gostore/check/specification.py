@@ -1,7 +1,8 @@
 """The specification of a protocol: a scenario to run, and the properties that must hold in it.
 
-The model checker, replay, the game, the turning point, situations and the labs all receive this one object, so that
-none of them has to guess the nodes, the requests or the property.
+The model checker, replay, the interactive game, the search for the step that caused a violation, the report of tested
+fault conditions and the labs all receive this one object, so that none of them has to guess the nodes, the requests or
+the property.
 """
 
 from __future__ import annotations
@@ -109,14 +110,14 @@ class Specification:
 
     @property
     def check_name(self) -> str:
-        """The name of ``check``, or "" if there is none."""
+        """The name of the property to check (the field ``check``), such as "lock", or "" if there is none."""
         if isinstance(self.check, Delivered):
             return _name_of(self.check.function)
         return "" if self.check is None else str(getattr(self.check, "name", self.check))
 
     @property
     def invariant_name(self) -> str:
-        """The name of the function ``always``, or "" if there is none."""
+        """The name of the invariant function (the field ``always``), or "" if there is none."""
         return "" if self.always is None else _name_of(self.always)
 
     def replace(self, **changes: Any) -> Self:

@@ -136,7 +136,7 @@ class Watch:
         self._latest[event.node] = event.seq
 
     def gap(self, reason: str) -> None:
-        """Record that events are missing. The verdict can then no longer be "fine"."""
+        """Record that the invariant monitor has missed events, so it can no longer report that the invariants hold."""
         if len(self._gaps) < GAPS_MAX:
             self._gaps[reason] = None
 
@@ -227,7 +227,10 @@ def standard_invariants() -> list[Invariant]:
 
 
 def judge_journal(journal: Journal, invariants: Iterable[Invariant] | None = None) -> Judgement:
-    """Check a journal against invariants, by default the standard ones. An incomplete journal is never "fine"."""
+    """Check a run's event journal against invariants, by default the standard ones, and return the result.
+
+    If events are missing and no invariant is violated, the verdict is "unknown".
+    """
     watch = Watch(standard_invariants() if invariants is None else invariants, consecutive=False)
     for event in journal:
         watch.feed(event)

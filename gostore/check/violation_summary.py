@@ -70,7 +70,7 @@ def _foreign_release(history: History) -> ViolationSummary | None:
 def _expected_value(
     history: History, counterexample: Counterexample, odd: Operation, first: Any
 ) -> tuple[str, list[Operation]]:
-    """Describe the value that the read ``odd`` should have returned, and list the operation that shows it, if any.
+    """Describe the value that the incorrect read ``odd`` should have returned, and list the operation that shows it.
 
     The description is empty if no such value is found.
     """
@@ -117,7 +117,10 @@ def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSumma
 
 
 def _context(odd: Operation, others: Sequence[Operation]) -> str:
-    """Name the latest of the operations that contradict ``odd``, grouped by their place in time relative to it."""
+    """Return a phrase that names the latest operations which conflict with the operation ``odd``.
+
+    They are grouped by whether ``odd`` came after, before or concurrently with them.
+    """
     groups: dict[str, list[str]] = {}
     for other in others[-OTHERS_SHOWN_MAX:]:
         if other.known and (other.returned or 0) < odd.invoked:

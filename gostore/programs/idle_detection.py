@@ -147,7 +147,7 @@ class IdleDetector:
             return file.read(20).startswith(b"running")
 
     def _waits(self, name: str) -> float | None:
-        """Return the time at which a blocked thread's timeout expires, or None for a runtime's monitor thread.
+        """Return the time at which a blocked thread's timeout expires, or None for a language runtime's monitor thread.
 
         Raises ``ValueError`` if the thread is busy.
         """

@@ -69,7 +69,7 @@ class Store(Service):
         return {"type": f"{kind}_ok"}
 
     def get(self, sender: str, key: str, body: dict[str, Any]) -> tuple[bool, Any]:
-        """Return whether the key exists, and its value, in the state that this request sees."""
+        """Return whether the key exists and its value in the state that the consistency model lets this request see."""
         raise NotImplementedError
 
     def put(self, sender: str, key: str, value: Any) -> None:

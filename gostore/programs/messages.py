@@ -51,7 +51,10 @@ class ProgramMessage(NamedTuple):
         return json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
 
     def sent_by(self, name: str) -> Send:
-        """Return the action by which node ``name`` sends this message. Raises ``ValueError`` if it is too large."""
+        """Return the :class:`Send` action that transmits this message from the node ``name``.
+
+        Raises ``ValueError`` if the message is too large.
+        """
         content = self.body if self.sender == name else [self.sender, self.body]
         try:
             data = pack(content)

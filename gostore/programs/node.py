@@ -70,7 +70,7 @@ _INIT: Final = "init"
 
 
 class ProgramCore(Core):
-    """A protocol core (:class:`gostore.protocol.node.Core`) that passes each event to an external program.
+    """A node's state machine (:class:`gostore.protocol.node.Core`) that passes each event to an external program.
 
     ``saved`` is the node's persistent state: the program's working directory, which survives restarts, and the value
     that the program saved. ``log`` is the file for the program's stderr; it may be empty.
@@ -111,14 +111,20 @@ class ProgramCore(Core):
     # events
 
     def start(self) -> list[Action]:
-        """Start the program and send it ``init`` with the names of all nodes. It is ready once it has replied."""
+        """Start the node's external program and send it ``init`` with the names of all nodes.
+
+        The program is ready once it has replied.
+        """
         return self._event("start", self._start_program)
 
     def message(self, sender: str, data: bytes) -> list[Action]:
         return self._event("on_message", lambda: self._route_message(ProgramMessage.received(sender, self.name, data)))
 
     def request(self, number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
-        """Pass a client request to the program. ``args`` holds the message's fields and, optionally, a client name."""
+        """Pass a client request to the node's external program.
+
+        ``args`` holds the message's fields and, optionally, a client name.
+        """
         return self._event("on_request", lambda: self._send_request(number, kind, args))
 
     def timer(self, name: Hashable) -> list[Action]:
@@ -129,7 +135,7 @@ class ProgramCore(Core):
         self.known.update(peers)
 
     def end(self) -> None:
-        """Kill the program, because its node was killed."""
+        """Kill the node's external program, because the node was killed."""
         if not self.failed:
             self.failed = True
             self._release()
@@ -168,7 +174,7 @@ class ProgramCore(Core):
         self._write_input(CLIENT, init)
 
     def _route_message(self, message: ProgramMessage) -> None:
-        """Route a message from another node: to the program, or to the local client whose request it answers."""
+        """Pass a peer's message to this node's external program, or to the client whose request it answers."""
         sender, _, body = message
         if is_client(sender) and "in_reply_to" in body:
             self._complete_request(sender, body)
@@ -218,7 +224,7 @@ class ProgramCore(Core):
     # output of the program
 
     def _handle_output(self, heard: ProgramOutput) -> None:
-        """Turn the lines that the program printed into actions.
+        """Turn the lines that a node's external program printed into actions, such as sends and replies.
 
         Threads may print in any order, so messages that were printed together are sorted by destination to keep the run
         reproducible.
@@ -250,7 +256,10 @@ class ProgramCore(Core):
                 self._report_invalid_line(error, line)
 
     def _perform(self, message: ProgramMessage) -> None:
-        """Send a message that the program printed, or run it as a local command. Raises :class:`InvalidLine`."""
+        """Carry out a message that an external program printed: send it, reply to a client, or run a local command.
+
+        Local commands are those addressed to ``timer``, ``disk`` or ``app``. Raises :class:`InvalidLine`.
+        """
         _, to, body = message
         if to in self.known or to in self._supervisor.node_names:
             self.do_later(message.sent_by(self.name))

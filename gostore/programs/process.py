@@ -61,7 +61,7 @@ _sleep = getattr(time.sleep, "__wrapped__", time.sleep)
 
 
 class ProgramOutput(NamedTuple):
-    """The lines that a program printed before it became idle, and its state at that point.
+    """The lines that a node's external program printed before it became idle, and its state at that point.
 
     ``wakes_s`` is the number of seconds until one of its own timers fires. ``wrong`` is the reason why it must be
     killed, or empty. ``ended`` is true if it has closed its stdout.
@@ -105,7 +105,7 @@ class ProgramProcess:
         self._ticks = 0
 
     def give(self, line: bytes) -> ProgramOutput:
-        """Write one line to the program, wait until it is idle, and return its output."""
+        """Write one line to the external program, wait until all its threads are blocked, and return its output."""
         self._lines_written += 1
         if self._lines_written % PROCESSES_EVERY == 1 and self.watched:
             known = [process.pid for process in self._processes]
@@ -123,7 +123,7 @@ class ProgramProcess:
         return self.settle()
 
     def wait(self, now_s: float) -> ProgramOutput:
-        """Sleep until the real clock has caught up with the simulated time ``now_s``, then return the output."""
+        """Sleep until the real clock reaches the simulated time ``now_s``, then return the program's output."""
         ahead_s = self._zero_s + now_s - CLOCK()
         if ahead_s > 0:
             _sleep(ahead_s)
@@ -132,7 +132,7 @@ class ProgramProcess:
         return self.settle()
 
     def settle(self) -> ProgramOutput:
-        """Wait until the program is idle, has exited or has exceeded a limit, and return its output."""
+        """Wait until the external program is idle, has exited or exceeds a time or output limit; return its output."""
         began = progress = CLOCK()
         worked = -1.0
         polls = 0
@@ -175,7 +175,7 @@ class ProgramProcess:
         return [f"{stream}: {line.decode(errors='replace').rstrip()[:500]}" for stream, line in tagged]
 
     def close(self) -> None:
-        """Close the pipes."""
+        """Close the pipes to the external program's stdin and stdout."""
         for file in (self._stdin, self._stdout):
             os.close(file)
         for process in self._processes:
@@ -189,7 +189,7 @@ class ProgramProcess:
         return ProgramOutput(lines, max(0.0, wakes_s - CLOCK()), wrong, ended)
 
     def _exceeded_limit(self, waited_s: float, worked_s: float) -> str:
-        """Return which limit the program has exceeded, given its blocked time and CPU time; empty if none."""
+        """Describe the time or output limit that the external program has exceeded, or return "" if there is none."""
         if waited_s > DEAF_S_MAX:
             return f"has not read its input for {DEAF_S_MAX:.0f} s"
         if worked_s > WORK_S_MAX:

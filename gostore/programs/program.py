@@ -97,7 +97,7 @@ class Program:
         return PolicySource(self.name, MARK + json.dumps({"command": self.command, "values": self.values}))
 
     def opened(self) -> Self:
-        """Return a copy with its own process supervisor, for one cluster. That cluster must close it."""
+        """Return a copy of this external program with its own supervisor, for one cluster, which must close it."""
         return replace(self, kept=SupervisorClient())
 
     def close(self) -> None:
@@ -106,7 +106,7 @@ class Program:
             self.kept.close()
 
     def beside(self) -> dict[str, Any]:
-        """Return the requested built-in services, by name, as protocols to run on additional nodes."""
+        """Return the Maelstrom services (like ``lin-kv``) that this program needs, by name, to run on extra nodes."""
         from gostore.programs.maelstrom_services import CLASSES
         from gostore.protocol import prepare
 

@@ -134,7 +134,7 @@ class StdioNode:
             self._env.disk.close()
 
     def _log_event(self, event: Event) -> None:
-        """Write the class's printed output, and any exception that it raised, to stderr."""
+        """Write the text that the protocol class printed, and any exception that it raised, to stderr."""
         data = event.data
         if event.kind == "note":
             print(data["text"], file=sys.stderr, flush=True)

@@ -72,7 +72,7 @@ class ProgramSupervisor:
             return None
 
     def kill(self, number: int) -> None:
-        """Kill a program and all its descendants."""
+        """Kill a node's external program and all its descendant processes."""
         process = self._programs.pop(number, None)
         if process is None:
             return

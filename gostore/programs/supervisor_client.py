@@ -73,7 +73,7 @@ class SupervisorClient:
         return f"was ended by {signal.Signals(-status).name}" if status < 0 else f"has ended with status {status}"
 
     def kill(self, number: int) -> None:
-        """Kill a program and all its descendants."""
+        """Have the supervisor process kill a node's external program and all its descendants."""
         if self._supervisor is not None:
             with self._lock:
                 self._call("kill", number)

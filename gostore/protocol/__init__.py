@@ -73,7 +73,10 @@ def names_of(program: Runnable, nodes: int) -> list[str]:
 
 
 def auxiliary_programs(program: Runnable) -> dict[str, Runnable]:
-    """Return the auxiliary services that the program needs, by name. Each runs as a protocol on a separate machine."""
+    """Return the helper services, such as Maelstrom's ``lin-kv``, that an external program needs, by name.
+
+    Each runs as a protocol on a separate machine.
+    """
     return program.beside() if hasattr(program, "beside") else {}
 
 

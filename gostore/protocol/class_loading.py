@@ -43,7 +43,10 @@ class Runnable(Protocol):
     def source(self) -> PolicySource: ...
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
-        """Create the core for one incarnation of the node ``name``. User code may make this raise any exception."""
+        """Return the state machine (:class:`Core`) that runs one incarnation of the node ``name``.
+
+        User code may make this raise any exception.
+        """
         ...
 
 
@@ -74,7 +77,7 @@ class Program:
         return core
 
     def load(self, outside: ProtocolEnvironment) -> Any:
-        """Execute the source in the environment ``outside``, and return a fresh class for one incarnation of a node.
+        """Execute the source in the environment ``outside``, and return a fresh protocol class for one start of a node.
 
         Exceptions raised by the source propagate.
         """
@@ -87,7 +90,10 @@ class Program:
             outside.is_loading = False
 
     def check(self, clock: Callable[[], float] = float) -> None:
-        """Load the class once and validate the names and signatures of its callbacks. Raises :class:`PolicyError`."""
+        """Load the user's protocol class once and validate the names and signatures of its callbacks.
+
+        Raises :class:`PolicyError`.
+        """
         import random
 
         try:

@@ -1,4 +1,4 @@
-"""Runs the core of a protocol node on a real or simulated event loop, and performs the core's actions.
+"""Runs a protocol node's I/O-free state machine (its "core") on a real or simulated event loop, and performs its I/O.
 
 The driver sets timers, writes saved values, publishes events and keeps statistics. Only the :class:`Wire` differs
 between real and simulated clusters: it carries messages to other nodes and replies to clients.
@@ -45,18 +45,21 @@ DELIVERED_SHOWN: Final = 5
 
 
 class Timer(Protocol):
-    """The part of the ``asyncio.TimerHandle`` interface that a driver uses."""
+    """The part of the ``asyncio.TimerHandle`` interface that a protocol node needs for its timers."""
 
     def cancel(self) -> None: ...
     def when(self) -> float: ...
 
 
 class Wire(Protocol):
-    """The driver's interface to the network, the clients and the timers. Real and simulated clusters implement it."""
+    """A protocol node's interface to the network, the clients and the timers.
+
+    Real and simulated clusters implement it.
+    """
 
     @property
     def faults(self) -> Sized:
-        """The injected link faults. While this is empty, the driver does not need to call :meth:`fault`."""
+        """The faults injected on this node's links. While there are none, :meth:`fault` need not be called."""
         ...
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
@@ -64,13 +67,16 @@ class Wire(Protocol):
         ...
 
     def fault(self, to: str) -> LinkFault:
-        """Return the fault injected on the link to ``to``. The wire itself applies delay, loss and duplication."""
+        """Return the fault injected on the link to the node ``to``.
+
+        This transport itself applies delay, loss and duplication.
+        """
         ...
 
     def reply(self, request: int, ok: bool, data: bytes) -> None: ...
 
     def delivered(self, data: bytes) -> Any:
-        """Convert a value that the protocol has delivered into the form that its ``deliver`` event carries."""
+        """Convert a serialized value that the protocol passed to ``me.deliver`` for use in its ``deliver`` event."""
         ...
 
     def asked(self) -> int:
@@ -140,7 +146,7 @@ class MessageStamper:
 
 
 class Driver:
-    """Runs one incarnation of a protocol node: passes events to its core and performs the resulting actions.
+    """Runs one incarnation of a protocol node: passes events to its state machine and performs the resulting actions.
 
     ``clock`` provides the node's clocks, in seconds since the cluster's start. ``names`` is the set of all node names,
     which the nodes share when many of them run in this process.
@@ -185,7 +191,10 @@ class Driver:
         self._saved = SavedValue(env.disk)
 
     def start(self) -> None:
-        """Create the user's object and call ``on_start``. Any exception is reported as a failure of the node."""
+        """Instantiate the user's protocol class and call ``on_start``.
+
+        Any exception is reported as a failure of the node.
+        """
         env = self._env
         env.events.publish("node_started", incarnation=self.life)
         try:
@@ -209,7 +218,7 @@ class Driver:
         self._timers.clear()
 
     def end(self) -> None:
-        """Let the core release anything that it runs outside this process, after the node has terminated."""
+        """Kill the node's external program, if it runs one, after the node has terminated."""
         if (end := getattr(getattr(self, "core", None), "end", None)) is not None:
             end()
 
@@ -226,7 +235,7 @@ class Driver:
         self._do(core.message(sender, data))
 
     def on_request(self, request: int, operation: int, kind: str, args: tuple[Any, ...]) -> None:
-        """Pass a client request to the core.
+        """Pass a client request to the node's protocol, and perform the resulting actions.
 
         ``request`` is the id to pass to :meth:`Wire.reply`; ``operation`` is the request's number in the client
         history.
@@ -275,7 +284,7 @@ class Driver:
         self.wrote(len(data))
 
     def wrote(self, size_bytes: int) -> None:
-        """Report to the core that the latest save is durable, and perform the actions that were waiting for it."""
+        """Tell the protocol's state machine that its latest save is durable, and perform the held-back actions."""
         self.saves = False
         self.figures.saves += 1
         self.figures.saved_bytes += size_bytes
@@ -314,7 +323,7 @@ class Driver:
             self.after_callback()
 
     def _check_flood(self) -> None:
-        """Flag a flood if the node produced :data:`CIRCLE_MAX` actions within a second without any client request.
+        """Mark the node for termination if it issued :data:`CIRCLE_MAX` actions within a second with no client request.
 
         This catches nodes that answer each other with ever more messages. They never become idle, although each
         callback is short.
@@ -398,7 +407,7 @@ class Driver:
     def status(self) -> dict[str, Any]:
         """Return the node's entry in a cluster snapshot.
 
-        ``attributes`` lists the attributes of the user's object, in the order in which they were created.
+        ``attributes`` lists the attributes of the protocol class's instance, in the order in which they were created.
         """
         return {
             "name": self._env.name,

@@ -18,7 +18,7 @@ _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 
 
 def content_of(data: bytes) -> bytes:
-    """Return the content that the journal stores for a serialized message: all of it if small, else a description."""
+    """Return what the event journal stores for a serialized message: all of it if small, else a description."""
     return data if len(data) <= LARGE_BYTES else pack(text_of(unpack(data), large=True))
 
 
@@ -68,7 +68,7 @@ def _beginning(value: Any) -> Any:
 
 
 def attributes_of(app: Any) -> list[list[str]]:
-    """Return the attributes of a user's object as pairs of name and shortened value, in order of creation."""
+    """Return the attributes of a protocol class's instance as pairs of name and shortened value, in creation order."""
     attributes: Mapping[str, Any] = getattr(app, "__dict__", {})
     shown = [(name, value) for name, value in attributes.items() if type(value).__name__ != "Me"]
     return [[str(name), short(value)] for name, value in shown[:ATTRIBUTES_MAX]]

@@ -79,7 +79,7 @@ class CancelTimer(NamedTuple):
 
 
 class Write(NamedTuple):
-    """The action of writing the saved value to disk. The driver then calls :meth:`Core.written`."""
+    """The action of writing the value from ``me.save`` to disk. Call :meth:`Core.written` once it is durable."""
 
     data: bytes
 
@@ -272,7 +272,7 @@ class Core:
     # events
 
     def start(self) -> list[Action]:
-        """Create the user's object, call its ``on_start``, and return the resulting actions."""
+        """Instantiate the user's protocol class, call its ``on_start``, and return the resulting actions."""
         actions = self._run("__init__", self._make)
         function = getattr(self.app, "on_start", None)
         return actions if function is None else actions + self._run("on_start", function)
@@ -319,14 +319,14 @@ class Core:
         return ready
 
     def held_back(self) -> list[Action]:
-        """Return the actions that are held back until the latest :class:`Write` is on disk."""
+        """Return the sends, replies and deliveries that wait until the value from the latest ``me.save`` is on disk."""
         return list(self._waiting)
 
     def resume(self, restored: Callable[[Any], Any], writing: bool, waiting: Iterable[Action]) -> None:
         """Resume from a checkpoint instead of calling :meth:`start`.
 
-        ``restored`` rebuilds the user's object, given its class. ``writing`` is true if a save was in progress, and
-        ``waiting`` holds the actions that were held back for it.
+        ``restored`` rebuilds the instance of the user's protocol class, given that class. ``writing`` is true if a save
+        was in progress, and ``waiting`` holds the actions that were held back for it.
         """
         self.app = restored(self._cls)
         self.is_writing = writing
@@ -338,13 +338,16 @@ class Core:
         self.peers = peers
 
     def refuse(self, why: str) -> None:
-        """Mark the node as flooding its cluster, so that its next action raises :class:`Flood` and terminates it."""
+        """Mark the node as sending without end, so that its next action raises :class:`Flood` and terminates it."""
         self.flood = why
 
     # operations behind ``me``
 
     def do(self, action: Action) -> None:
-        """Issue an action immediately, without waiting for a pending save. Raises :class:`Flood` above the limits."""
+        """Add an action, such as setting a timer, to the running callback's result without waiting for a pending save.
+
+        Raises :class:`Flood` if the node has issued too many actions.
+        """
         if self.flood:
             raise Flood(self.flood)
         if len(self.actions) >= ACTIONS_MAX:
@@ -352,7 +355,7 @@ class Core:
         self.actions.append(action)
 
     def do_later(self, action: Action) -> None:
-        """Issue an externally visible action, holding it back until any pending save is on disk."""
+        """Issue a send, reply or delivery, holding it back until any pending ``me.save`` is on disk."""
         if not self.is_writing:
             self.do(action)
         elif len(self._waiting) < WAITING_MAX:

@@ -51,7 +51,7 @@ async def _replace(disk: Disk, name: str, parts: list[bytes]) -> File:
 
 
 class SavedValue:
-    """The file that stores a protocol's saved value.
+    """The file that stores the value which a protocol persists with ``me.save``.
 
     Call :meth:`open` first, and run only one :meth:`write` at a time. ``directory`` is a directory on the node's disk;
     the default is its root.

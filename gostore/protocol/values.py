@@ -42,7 +42,10 @@ class _UnsupportedValue(TypeError):
 
 
 def pack(value: Any) -> bytes:
-    """Serialize a plain value. Raises ``TypeError`` or ``ValueError`` that names the unsupported part and a remedy."""
+    """Serialize a value made of JSON types, bytes and tuples.
+
+    Raises a ``TypeError`` or ``ValueError`` that names the unsupported part and a remedy.
+    """
     try:
         data: bytes = _packer.pack(value)
     except BaseException as error:

@@ -88,7 +88,10 @@ class ModuleVariables:
 
 
 def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
-    """Return a checkpoint of the user's object and its module's changed variables. Raises :class:`UncopyableState`."""
+    """Return a checkpoint of a protocol class's instance and of its module's changed variables.
+
+    Raises :class:`UncopyableState`.
+    """
     packer = _Packer(core, surroundings)
     try:
         attributes = vars(core.app)
@@ -189,10 +192,11 @@ class _Packer:
 
 
 def restore_app(packed: list[Any], core: Core, surroundings: ModuleVariables, number: Callable[[int], int]) -> Any:
-    """Rebuild the user's object for ``core`` from a checkpoint made by :func:`checkpoint_app`, and return it.
+    """Rebuild and return a protocol class's instance from a checkpoint made by :func:`checkpoint_app`.
 
-    The module's global variables and class attributes are restored too. ``number`` maps a recorded request number to
-    its number in this run. Raises :class:`Corrupt`.
+    ``core`` is the state machine of the node that will run the instance. The module's global variables and class
+    attributes are restored too. ``number`` maps a recorded request number to its number in this run. Raises
+    :class:`Corrupt`.
     """
     try:
         app, variables, rows = packed
@@ -227,7 +231,7 @@ class _StateReader:
         return self._restored[index]
 
     def fill(self) -> None:
-        """Run the deferred steps that fill the restored containers and objects with their contents."""
+        """Fill the collections and objects restored from a checkpoint, created empty, with their contents."""
         for waiting in (self._objects, self._hashed):
             while waiting:
                 waiting.pop(0)()

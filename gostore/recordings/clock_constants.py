@@ -25,7 +25,7 @@ _TIME_TYPES: Final = frozenset(
 
 
 def with_recorded_constants(program: Runnable, recorded_source: str) -> Runnable:
-    """Return ``program`` with the clock readings that ``recorded_source`` assigns to the same names."""
+    """Return the protocol ``program`` with constants such as ``START = time.time()`` set as in ``recorded_source``."""
     if not isinstance(program, Program) or _CONDITION not in program.source.source:
         return program
     recorded = {}

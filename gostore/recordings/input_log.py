@@ -73,7 +73,7 @@ class FileInputLog:
         return self._memory is not None
 
     def add(self, entry: tuple[Any, ...] | list[Any]) -> None:
-        """Append an entry to the current file, so that it stays with the preceding entry."""
+        """Append an entry to a node's replay log without starting a new file, to keep it with the preceding entry."""
         if self._memory is None:
             return
         data = self._pack(entry)
@@ -86,7 +86,10 @@ class FileInputLog:
         _put_size(self._memory, _SIZE_AT, end)
 
     def event(self, entry: tuple[Any, ...]) -> None:
-        """Append the entry of a new event, starting a new file first if needed. Call this only between callbacks."""
+        """Append a node's next input to its replay log, starting a new file first if needed.
+
+        Call this only between callbacks.
+        """
         if self._at > self._turn_at:
             self._turn(entry)
         self.add(entry)
@@ -162,7 +165,10 @@ class FileInputLog:
 
 
 class InputLogFile(NamedTuple):
-    """One file of a node's input log. ``data`` holds either the serialized entries or the whole memory-mapped file."""
+    """One file of the log of a node's inputs, kept for replay.
+
+    ``data`` holds either the serialized entries or the whole memory-mapped file.
+    """
 
     node: str
     life: int
@@ -179,7 +185,7 @@ class InputLogFile(NamedTuple):
 
 
 def read_input_logs(root: Path) -> list[InputLogFile]:
-    """Return the input log files of all nodes of the cluster in ``root``.
+    """Return the files in which the nodes of the cluster in the directory ``root`` have logged their inputs for replay.
 
     The files are memory-mapped, so they stay readable after the cluster removes its directory.
     """
@@ -198,12 +204,15 @@ def read_input_logs(root: Path) -> list[InputLogFile]:
 
 
 def delete_input_logs(root: Path) -> None:
-    """Delete the input logs that an earlier cluster left in ``root``."""
+    """Delete the logs of node inputs, kept for replay, that an earlier cluster left in the directory ``root``."""
     shutil.rmtree(root / FOLDER, ignore_errors=True)
 
 
 def entries_in(data: bytes) -> Iterator[list[Any]]:
-    """Yield the entries that are serialized in ``data``. Raises :class:`Corrupt` if the data is damaged."""
+    """Yield the entries of a node's replay log that are serialized in ``data``.
+
+    Raises :class:`Corrupt` if the data is damaged.
+    """
     unpacker = msgpack.Unpacker(raw=False, strict_map_key=False, max_buffer_size=0)
     unpacker.feed(data)
     try:

@@ -1,4 +1,4 @@
-"""The in-memory input log of a simulated node."""
+"""The in-memory log of a simulated node's inputs (messages, timers, requests), from which the node can be replayed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records every input of a protocol node's core as an entry in the node's input log.
+"""Records every input of a protocol node as an entry in the node's input log, from which it can be replayed.
 
 =========== =======================================================================================================
 ``BEGUN``   time, incarnation, peers, saved value, state of the random generator, facts about the process
@@ -59,11 +59,11 @@ READS_MAX: Final = 10_000
 
 
 class RecordingProtocol:
-    """Wraps a protocol so that its node records every input in ``notes``.
+    """Wraps a protocol so that its node records every input in the log ``notes``, for replay.
 
-    ``now`` returns the seconds since the cluster's start. The core's methods do not receive everything that is
-    recorded, so the caller sets two attributes beforehand: ``number``, the number of the next message, and ``asked``,
-    the operation number and serialized arguments of the next request.
+    ``now`` returns the seconds since the cluster's start. The methods of the node's state machine do not receive
+    everything that is recorded, so the caller sets two attributes beforehand: ``number``, the number of the next
+    message, and ``asked``, the operation number and serialized arguments of the next request.
     """
 
     def __init__(self, program: Runnable, notes: FileInputLog | MemoryInputLog, now: Callable[[], float]) -> None:
@@ -95,8 +95,9 @@ class RecordingProtocol:
         saved: bytes | None,
         note: Callable[[str], None],
     ) -> Core:
-        """Create the wrapped protocol's core and start recording; see
-        :class:`~gostore.protocol.class_loading.Runnable`.
+        """Return the wrapped protocol's state machine for one start of a node, set up to record its inputs for replay.
+
+        See :class:`~gostore.protocol.class_loading.Runnable`.
         """
         notes = self._notes
         begin = functools.partial(self._program.core, name, peers, life=life, rng=rng, saved=saved, note=note)
@@ -120,10 +121,10 @@ class RecordingProtocol:
     def _copy(self, core: Core, around: ModuleVariables, following: tuple[Any, ...]) -> tuple[Any, ...] | str:
         """Return a checkpoint entry from which the node can resume, or a string that explains why none can be made.
 
-        After the fields of ``BEGUN``, the entry holds the user's object, whether a save is in progress, the actions
-        held back for it, the timers with their remaining seconds, the count of sent messages, and the unanswered
-        requests. The checkpoint precedes the event ``following``, but the driver has already removed that event's timer
-        or added its request, so this is undone here.
+        After the fields of ``BEGUN``, the entry holds the instance of the user's protocol class, whether a save is in
+        progress, the actions held back for it, the timers with their remaining seconds, the count of sent messages, and
+        the unanswered requests. The checkpoint precedes the event ``following``, but the driver has already removed
+        that event's timer or added its request, so this is undone here.
         """
         driver = self.driver
         if driver is None or not core.saves_repeat:
@@ -145,7 +146,7 @@ class RecordingProtocol:
         )  # fmt: skip
 
     def _follow(self, core: Core, reads: list[Any]) -> None:
-        """Wrap the core's event methods so that each call is recorded.
+        """Wrap the event methods of a protocol node's state machine, ``core``, to record each call for replay.
 
         The wrappers are instance attributes, so the rest of the core runs at full speed.
         """

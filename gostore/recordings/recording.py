@@ -204,7 +204,7 @@ class Recording:
 
 
 class RecordingWriter(RecordFileWriter):
-    """Writes the input logs of a recording to a file as compressed, checksummed records."""
+    """Writes the logged inputs of a run's nodes to a recording file, as compressed, checksummed records."""
 
     magic, version = MAGIC, FORMAT_VERSION
 
@@ -215,7 +215,7 @@ class RecordingWriter(RecordFileWriter):
 
 
 class RecordingReader(RecordFileReader):
-    """Reads and verifies a recording file: its header, then the input logs."""
+    """Reads and verifies the recording file of a run: its metadata, then the logged inputs of each node."""
 
     magic, version, kind = MAGIC, FORMAT_VERSION, "recording"
     other_version = "open it with the release that made it, or with a later one"

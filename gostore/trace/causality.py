@@ -37,8 +37,8 @@ Key = tuple[str, int, int, float]
 class Causality:
     """The happened-before relation over a set of events, which may be given in any order and with duplicates.
 
-    The attribute ``events`` lists them in causal stamp order: concurrent events are sorted by (timestamp, node,
-    sequence number). Construction takes O(n log n) time and about 200 bytes per event.
+    The attribute ``events`` lists them in a total order that is consistent with the relation: concurrent events are
+    sorted by (timestamp, node, sequence number). Construction takes O(n log n) time and about 200 bytes per event.
     """
 
     def __init__(self, events: Iterable[Event]) -> None:
@@ -51,7 +51,10 @@ class Causality:
         self._merge(lines, causes)
 
     def _merge(self, lines: dict[str, list[Event]], causes: _CauseResolver) -> None:
-        """Sort the events topologically: repeatedly take the earliest next event of any node whose cause is taken."""
+        """Merge the nodes' event lists into one order that is consistent with happened-before.
+
+        Each round takes, among the nodes' next events whose cause is already merged, the one with the lowest timestamp.
+        """
         at = dict.fromkeys(lines, 0)
         before = dict.fromkeys(lines, NONE)
         ready: list[tuple[int, str, int]] = []

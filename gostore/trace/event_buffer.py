@@ -1,4 +1,4 @@
-"""A bounded buffer for the latest events of a journal, in order of arrival.
+"""A bounded buffer for the latest events of a journal (a run's event log), in order of arrival.
 
 Most messages of a long simulation are never read. A message is therefore added as plain values and converted to an
 event only when it is read. Until then, the values of all messages share one flat list: with an object for each message,
@@ -64,7 +64,7 @@ class EventBuffer:
             self._added += 1
 
     def trim(self) -> None:
-        """Free the memory of unread messages older than the latest ``size_max``, once enough have accumulated."""
+        """Free the memory of never-read message events older than the latest ``size_max``, once there are enough."""
         if len(self._unread) > SLACK * self.size_max * _WIDTH:
             with _lock:
                 self._take(len(self._unread) - self.size_max * _WIDTH, ())
@@ -100,14 +100,17 @@ class EventBuffer:
         return matching[::-1]
 
     def _read_at(self, offset: int) -> Event:
-        """Convert the entry at this offset of the flat list to an event, in place, and return the event."""
+        """Return the buffered event at ``offset`` of the unread values, building it from its compact form if needed.
+
+        The event replaces the compact form in that list.
+        """
         entry = self._unread[offset : offset + _WIDTH]
         event: Event = entry[0] if entry[1] is None else event_of(*entry)
         self._unread[offset : offset + _WIDTH] = (event, *_PADDING)
         return event
 
     def _take(self, end: int, events: Iterable[Event]) -> None:
-        """Remove the unread values before offset ``end``, and append ``events`` to the buffer in their place."""
+        """Drop the compact, unread events before offset ``end``, and append the built ``events`` to the buffer."""
         if end > 0:
             self._events += events  # do this first, so that an event added concurrently comes after them
             self._taken += end // _WIDTH

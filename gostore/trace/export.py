@@ -1,4 +1,4 @@
-"""Exports a journal to the trace viewers ShiViz and Perfetto.
+"""Exports a run's event journal to the trace viewers ShiViz and Perfetto.
 
 ShiViz (Beschastnikh, Liu, Xing, Wang, Brun, Ernst: "Visualizing Distributed System Executions", TOSEM 29(2), 2020)
 draws the space-time diagram of a log with vector clocks. Its input file holds the regular expression that parses the
@@ -132,7 +132,7 @@ def _names(causality: Causality, processes: dict[str, int], threads: dict[str, i
 
 
 def _slice_lengths(causality: Causality, start_s: float) -> dict[tuple[str, float], float]:
-    """Return the length of the message slices at each (node, microsecond), chosen so that slices do not overlap."""
+    """Return the duration of the Perfetto slices for the messages at each (node, microsecond), so that none overlap."""
     times: dict[str, dict[float, None]] = {}
     for event in causality.events:
         if event.category == "message":

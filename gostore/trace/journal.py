@@ -100,7 +100,7 @@ class Journal(SyncTwins):
     # adding events
 
     def begin(self, subscription: str, node: str, incarnation: int, seq: int) -> None:
-        """Record that a subscription has started at a node and covers its events after number ``seq``."""
+        """Record that a node has begun to send events to this journal, starting after its sequence number ``seq``."""
         feed = self._feeds.get((subscription, node))
         if feed is None or feed.incarnation < incarnation:
             self._feeds[subscription, node] = _SubscriptionProgress(incarnation, seq)
@@ -108,9 +108,9 @@ class Journal(SyncTwins):
     def deliver(
         self, subscription: str, node: str, incarnation: int, after: int, upto: int, sampled: int, events: list[Any]
     ) -> None:
-        """Add a batch: every event of the subscription with ``after < seq <= upto``. Known events are ignored.
+        """Add a batch that a node has sent to the journal: all subscribed events with ``after < seq <= upto``.
 
-        Raises :class:`BadRequest` if the batch is invalid.
+        Known events are ignored. Raises :class:`BadRequest` if the batch is invalid.
         """
         try:
             batch = [Event.from_wire(wire) for wire in events]
@@ -131,7 +131,7 @@ class Journal(SyncTwins):
             feed.upto = upto
 
     def ended(self, node: str, reason: str) -> None:
-        """Record that a node has stopped: add a gap of unknown size for the events that it had not sent yet."""
+        """Record that a node has stopped, so an unknown number of its last events may be missing from the journal."""
         for (_, name), feed in list(self._feeds.items()):
             if name == node:
                 self._gaps.append(Gap(node, feed.incarnation, feed.upto, None, reason))
@@ -147,11 +147,14 @@ class Journal(SyncTwins):
         self.append(event_of(*message))
 
     def trim(self) -> None:
-        """Free the memory of dropped messages. Callers of :attr:`append_message` must call this periodically."""
+        """Free the memory of message events that the journal has evicted.
+
+        Callers of :attr:`append_message` must call this periodically.
+        """
         self._kept.trim()
 
     def _since(self, position: int) -> list[Event]:
-        """Return the events that arrived after ``position`` and have not been dropped."""
+        """Return the events that arrived after the first ``position`` events and that the journal still holds."""
         return self._kept.latest(self.position - position, lambda event: True)
 
     def subscribe(self, callback: Callable[[Event], None], kinds: Container[str] = KINDS) -> Callable[[], None]:
@@ -196,7 +199,7 @@ class Journal(SyncTwins):
 
     @property
     def complete(self) -> bool:
-        """Whether no event is missing: no gap, no sampling, nothing dropped."""
+        """Whether the journal has every event: none was lost in transit, omitted by sampling or evicted."""
         return not self._gaps and not self.sampled and not self.forgotten
 
     def __len__(self) -> int:
@@ -268,11 +271,11 @@ class Journal(SyncTwins):
     ) -> Any:
         """Return the events that :meth:`select` would return as a ``pandas.DataFrame``, one event per row.
 
-        The index ``order`` is the event's position in causal stamp order among all events of the journal. The columns
-        are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``, ``category``, ``id`` and ``cause`` ((node, number), or
-        None), then the fields of the kinds that occur (``docs/events.md``). If ``plain`` is true, each column has a
-        single type, as ``to_parquet`` and ``to_feather`` require. Raises :class:`BadRequest`, and :class:`NotSupported`
-        if pandas is not installed.
+        The index ``order`` is the event's position among all events of the journal, in a total order that is consistent
+        with happened-before. The columns are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``, ``category``, ``id``
+        and ``cause`` ((node, number), or None), then the fields of the kinds that occur (``docs/events.md``). If
+        ``plain`` is true, each column has a single type, as ``to_parquet`` and ``to_feather`` require. Raises
+        :class:`BadRequest`, and :class:`NotSupported` if pandas is not installed.
         """
         causality = self.causality()
         indexes = select_indexes(causality, kinds, nodes, categories, since_s, until_s)
@@ -281,8 +284,9 @@ class Journal(SyncTwins):
     # files
 
     def save(self, path: str | Path) -> None:
-        """Write the journal with its gaps to a file of JSON lines (:mod:`gostore.trace.journal_file`). Raises
-        ``OSError``.
+        """Write the events and the ranges of missing ones to a file of JSON lines (:mod:`gostore.trace.journal_file`).
+
+        Raises ``OSError``.
         """
         events = tuple(self)
         gaps = [[gap.node, gap.incarnation, gap.after, gap.upto, gap.reason] for gap in self._gaps]

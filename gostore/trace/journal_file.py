@@ -1,4 +1,4 @@
-"""The journal's file format: JSON lines with a header, then one event per line in order of arrival.
+"""The file format of a run's event journal: JSON lines with a header, then one event per line in order of arrival.
 
     {"format": "gostore journal", "version": 1, "events": 2, "position": 2, "sampled": 0, "gaps": []}
     {"node": "n1", "seq": 1, "kind": "node_started", "stamp": 115, "time_s": 0.1, "cause": null, "data": {...}}
@@ -25,7 +25,7 @@ _EVENT: Final = "an event: a JSON object with node, seq, kind, stamp, time_s, ca
 
 
 def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> None:
-    """Write a journal file with this header and these events. Raises ``OSError``."""
+    """Write an event journal file: a line with the metadata ``header``, then the events. Raises ``OSError``."""
     with path.open("w", encoding="utf-8") as file:
         file.write(json.dumps({"format": FORMAT, "version": VERSION, **header}) + "\n")
         for event in events:
@@ -34,7 +34,7 @@ def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> Non
 
 
 def read(path: Path) -> tuple[dict[str, Any], list[Event]]:
-    """Read a journal file and return its header and its events.
+    """Read an event journal file and return the metadata in its first line, and its events.
 
     Raises ``OSError``, or a :class:`BadRequest` that names the file, the line and what was expected there.
     """

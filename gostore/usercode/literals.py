@@ -36,7 +36,7 @@ def is_fixed(value: object) -> bool:
 
 
 def format_literal(value: Any) -> str:
-    """Return a Python expression for a plain value."""
+    """Return a Python source expression for a built-in scalar, or a collection of them."""
     kind = type(value)
     if kind is float:
         return repr(value) if math.isfinite(value) else f"float({str(value)!r})"
@@ -54,7 +54,7 @@ def format_literal(value: Any) -> str:
 
 
 def same_value(one: object, other: object) -> bool:
-    """Return whether two plain values are equal and of the same types, so that 1, 1.0 and True all differ."""
+    """Return whether two literal values are equal and of the same types, so that 1, 1.0 and True all differ."""
     if type(one) is not type(other):
         return False
     if isinstance(one, list | tuple) and isinstance(other, list | tuple):

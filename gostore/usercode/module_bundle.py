@@ -23,9 +23,10 @@ _LINE: Final = "#|"
 
 @dataclass(frozen=True, slots=True)
 class BundledModule:
-    """One module in a bundle, with its source ``text``.
+    """A user's module that is sent to other processes as the source ``text``.
 
-    ``folder`` is its directory if it is a package, otherwise empty.
+    ``folder`` is its directory if it is a package, otherwise empty. ``folder`` is its directory if it is a package,
+    otherwise empty.
     """
 
     name: str
@@ -35,7 +36,7 @@ class BundledModule:
 
 
 def append_bundle(source: str, modules: Iterable[BundledModule]) -> str:
-    """Return ``source`` with ``modules`` appended as comments."""
+    """Return a class's ``source`` with the user's ``modules`` appended as comments, for sending to another process."""
     parts = "".join(map(_written, modules))
     return f"{source}{_BEGIN}{parts}" if parts else source
 
@@ -46,7 +47,7 @@ def _written(module: BundledModule) -> str:
 
 
 def read(source: str) -> Iterator[BundledModule]:
-    """Yield the modules that are bundled with ``source``."""
+    """Yield the user's modules that :func:`append_bundle` has embedded in the comments of ``source``."""
     head: tuple[str, str, str] | None = None
     lines: list[str] = []
     for line in (*source.rpartition(_BEGIN)[2].split("\n"), "#: ()") if _BEGIN in source else ():
@@ -59,7 +60,7 @@ def read(source: str) -> Iterator[BundledModule]:
 
 
 class _Finder:
-    """The import finder and loader for the bundled modules that this process has received."""
+    """The import finder and loader for the user's modules that this process has received as source text."""
 
     def __init__(self) -> None:
         self.arrived: dict[str, BundledModule] = {}
@@ -90,12 +91,15 @@ _finder: Final = _Finder()
 
 
 def is_shipped(file: str) -> bool:
-    """Return whether the source of ``file`` was received in a bundle."""
+    """Return whether ``file`` belongs to a user's module that another process sent here as source text."""
     return any(module.file == file for module in _finder.arrived.values())
 
 
 def install(source: str) -> None:
-    """Make the modules bundled with ``source`` importable. Modules already imported from elsewhere are kept."""
+    """Make the user's modules that are embedded in ``source`` importable.
+
+    Modules already imported from elsewhere are kept.
+    """
     for module in read(source):
         known = _finder.arrived.get(module.name)
         if module == known or (known is None and module.name in sys.modules):

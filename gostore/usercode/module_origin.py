@@ -37,7 +37,7 @@ A simulation uses one to lift its restrictions.
 
 
 def imported(name: str) -> types.ModuleType:
-    """Return the process-wide module ``name``, not a node's replacement, importing it first if necessary."""
+    """Return the real module ``name``, importing it if necessary, rather than a node's substitute (as for ``time``)."""
     if name not in sys.modules:
         with contextlib.ExitStack() as stack:
             for enter in on_first_import:
@@ -71,7 +71,7 @@ def home_of(value: object) -> str:
 
 
 def is_replaced_on_node(home: str, names: Collection[str]) -> bool:
-    """Return whether code that uses ``names`` from the module ``home`` gets per-node replacements instead."""
+    """Return whether a node substitutes its own version, like a virtual clock, for ``names`` of the module ``home``."""
     top = home.partition(".")[0]
     if home.startswith("numpy.random"):
         return True

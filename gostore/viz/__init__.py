@@ -1,8 +1,8 @@
 """Visualization of clusters and runs: networkx graphs, matplotlib figures, SVG, and the live view.
 
 ``graph_of`` converts a cluster snapshot to a networkx graph. ``plot`` draws with matplotlib, and ``svg_of`` renders
-SVG. ``ClusterView`` and ``GraphView`` are notebook widgets. ``space_time`` draws a Lamport diagram of a journal, and
-``predict`` asks a question before an experiment. Large libraries are imported on first use.
+SVG. ``ClusterView`` and ``GraphView`` are notebook widgets. ``space_time`` draws a Lamport diagram of a journal (a
+run's event log), and ``predict`` asks a question before an experiment. Large libraries are imported on first use.
 """
 
 from __future__ import annotations

@@ -54,11 +54,11 @@ class Prediction(FallbackWidget):
 
     @property
     def choice(self) -> str | None:
-        """The chosen answer, or None."""
+        """The answer that the reader chose for the prediction question, or None."""
         return self.choices[self.chosen] if self.chosen >= 0 else None
 
     def choose(self, choice: str) -> None:
-        """Choose an answer, as a click does. Only the first choice counts.
+        """Choose an answer to the prediction question, as a click does. Only the first choice counts.
 
         Raises :class:`BadRequest` for an unknown answer.
         """

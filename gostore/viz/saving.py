@@ -81,7 +81,7 @@ class _SvgRenderer:
         self._patterns = {pattern.get("id"): pattern for pattern in root.iter(f"{SVG}pattern")}
 
     def draw(self, element: ElementTree.Element, outer: Mapping[str, str], transform: Transform, turned: float) -> None:
-        """Draw an element and its children.
+        """Draw an SVG element and its children on the matplotlib axes.
 
         ``outer`` holds the inherited style attributes, ``transform`` belongs to the enclosing group, and ``turned`` is
         its rotation in degrees.
@@ -124,7 +124,7 @@ class _SvgRenderer:
         ))  # fmt: skip
 
     def _texture(self, outline: Outline, name: str, transform: Transform) -> None:
-        """Fill the outline with tiles of the SVG pattern ``name``."""
+        """Fill a shape on the matplotlib axes with tiles of the SVG pattern ``name``."""
         import numpy
         from matplotlib.patches import PathPatch
         from matplotlib.path import Path as Outline
@@ -146,7 +146,7 @@ class _SvgRenderer:
         patch.set_clip_path(outline, transform)
 
     def _text(self, element: ElementTree.Element, own: Mapping[str, str], transform: Transform, turned: float) -> None:
-        """Draw a text element span by span, since each span may have its own colour and weight."""
+        """Draw an SVG text element with matplotlib, span by span, as each span may have its own colour and weight."""
         from matplotlib.font_manager import FontProperties
         from matplotlib.textpath import text_to_path
 

@@ -22,7 +22,10 @@ COMMON_REQUIREMENTS: Final = (INIT, MESSAGE_FORMAT, REPLY_FORMAT, AVAILABILITY)
 def judge_processes(
     judgement: Judgement, failures: Sequence[Failure], invalid_lines: Sequence[tuple[float, str]]
 ) -> None:
-    """Report the programs that did not answer ``init``, printed an invalid line, or died of an error."""
+    """Record in ``judgement`` the nodes' programs that did not answer ``init``, printed an invalid line, or died.
+
+    The first two are violations. Death by any other error makes the run inconclusive.
+    """
     for time_s, text in invalid_lines:
         judgement.violate(MESSAGE_FORMAT, text, time_s)
     for failure in failures:
@@ -33,7 +36,7 @@ def judge_processes(
 
 
 def judge_availability(judgement: Judgement, workload: Workload, least: float) -> None:
-    """Check that the nodes have served at least the fraction ``least`` of the requests that they could have served."""
+    """Record a violation if the nodes served less than the fraction ``least`` of the requests that they could have."""
     served = [exchange.served for exchange in workload.exchanges.values() if exchange.served or not exchange.excused]
     if served:
         judgement.evaluate(AVAILABILITY)

@@ -73,7 +73,7 @@ class KafkaChecker:
         self._problems[name].append((text, None if operation is None else operation.returned_s))
 
     def _judge_logs(self) -> None:
-        """Reconstruct the logs, and check that offsets and messages correspond one to one."""
+        """Reconstruct each key's log from sends and polls, and check that offsets and messages match one to one."""
         for operation in sorted(self._history, key=lambda one: one.returned or 0):
             if operation.kind == "send" and operation.known:
                 self._enter(operation, operation.key, operation.result, operation.argument)
@@ -106,7 +106,10 @@ class KafkaChecker:
                     self._wrong("unasked", f"process {poll.process} got key {key}, which it had not asked for", poll)
 
     def _judge_messages(self, poll: Operation, key: str, pairs: Sequence[Any], previous: Mapping[int, int]) -> None:
-        """Check the messages of one key in a poll. ``previous`` maps each offset of the log to the one before it."""
+        """Check the messages that a Kafka-style poll returned for one key: in order, none skipped, and all really sent.
+
+        ``previous`` maps each offset of the log to the one before it.
+        """
         before = poll.argument[key] - 1
         for number, (offset, message) in enumerate(pairs):
             inside = "int-" if number else ""

@@ -96,14 +96,21 @@ class Registers(Workload):
         return judgement
 
     def _violated_requirement(self, history: History) -> str:
-        """Name what a history violates, from the errors that are needed to show that it is not linearizable."""
+        """Return the requirement that a non-linearizable ``lin-kv`` history violates.
+
+        It is ``linearizable`` if the successful replies alone show the violation, ``no-lost-keys`` if that takes the
+        "key does not exist" errors too, and otherwise ``justified-refusals``.
+        """
         for requirement, codes in (("linearizable", ()), ("no-lost-keys", (KEY_MISSING,))):
             if check_linearizable(self._with_errors(history, codes), initial=None).verdict is Verdict.NOT:
                 return requirement
         return "justified-refusals"
 
     def _with_errors(self, history: History, codes: tuple[int, ...]) -> History:
-        """Return a copy of the history in which the regular answers with these error codes are results."""
+        """Return a copy of the history in which error replies with these ``codes`` count as completed operations.
+
+        "Key does not exist" becomes a read of None, and any other error gets the result False.
+        """
         converted = copy(history)
         converted.operations = list(history)
         for operation in history:

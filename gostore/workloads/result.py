@@ -80,7 +80,7 @@ class Result(Verdict):
         return self.cluster.space_time(**options)
 
     def _services(self) -> list[str]:
-        """Return the names of the built-in services that the nodes have used."""
+        """Return the names of the built-in Maelstrom services, such as ``lin-kv``, that the nodes have used."""
         return list(
             dict.fromkeys(event.node for event in self.cluster.events.of_kind("recv") if event.node in SERVICES)
         )

@@ -301,7 +301,10 @@ class WorkloadRun:
         self._free.set()
 
     async def _read_last(self, worker: WorkloadClient, requests_max: int) -> None:
-        """Perform the final read of one client. It is complete unless its last request fails or it is cut off."""
+        """Have one client read its node's final state after the load has ended.
+
+        The read is complete unless its last request fails or the client runs out of requests or time.
+        """
         loop = asyncio.get_running_loop()
         previous: Request | None = None
         end_s = 0.0
@@ -326,7 +329,7 @@ class WorkloadRun:
         self._workload.read_nodes.add(worker.node)
 
     async def _serve(self, worker: WorkloadClient, request: Request, *, final: bool) -> None:
-        """Send one request of a client, and record it."""
+        """Send one request of a workload's client to its node, and record it and its outcome in the history."""
         operation = self.history.invoke(worker.process, request.kind, request.key, request.argument)
         exchange = Exchange(worker.node, final)
         was_interrupted = self._monitor.watch(worker.node)

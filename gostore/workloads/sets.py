@@ -88,7 +88,7 @@ def judge_set(history: History, add: str, final: Sequence[tuple[str, Operation]]
 
 
 class _SetChecker:
-    """Checks one history of a set workload."""
+    """Checks the history of a ``broadcast`` or ``g-set`` run for lost, invented and failed values."""
 
     def __init__(self, history: History, add: str) -> None:
         self._judgement = Judgement()
@@ -128,7 +128,7 @@ class _SetChecker:
         return judgement
 
     def _judge_origins(self) -> None:
-        """Check the first read of each value against its addition, and record when the value became known."""
+        """Check that each value read from the set had been added without failing, and record when it was first read."""
         seen: set[FrozenValue] = set()
         for read in sorted(self._reads, key=lambda operation: operation.returned or 0):
             for value in sorted(self._values[read.id] - seen, key=repr):
@@ -143,7 +143,10 @@ class _SetChecker:
             seen |= self._values[read.id]
 
     def _judge_final_reads(self, final: Sequence[tuple[str, Operation]]) -> set[FrozenValue]:
-        """Check that every final read has every known value, and return the values that at least one of them lacks."""
+        """Check that each node's final read has every value that was acknowledged or read.
+
+        Return the values that at least one final read lacks.
+        """
         acknowledged = [value for value in self._known_s if self._adds[value].known]
         only_read = [value for value in self._known_s if not self._adds[value].known]
         lost: set[FrozenValue] = set()
@@ -160,7 +163,10 @@ class _SetChecker:
         return lost
 
     def _stable_delays_s(self, lost: set[FrozenValue]) -> list[float]:
-        """Return, for each value that is not lost, the seconds from when it was known to the last read without it."""
+        """Return, for each value that is not lost, for how many seconds reads of the set were stale.
+
+        The time runs from the value's acknowledgement or first read to the last read without it.
+        """
         stable = [value for value in self._known_s if value not in lost]
         missed_s: dict[FrozenValue, float] = {}
         never_missed = set(stable)

@@ -32,7 +32,7 @@ class Judgement:
     """The names of the requirements that were violated."""
 
     def evaluate(self, *requirements: str) -> None:
-        """Record that these requirements were evaluated."""
+        """Record that the checker has evaluated these named requirements of the workload, such as availability."""
         self.evaluated += [name for name in requirements if name not in self.evaluated]
 
     def violate(self, requirement: str, text: str, time_s: float | None = None) -> None:
@@ -44,7 +44,10 @@ class Judgement:
         self._note_time(time_s)
 
     def include(self, other: Judgement) -> None:
-        """Add the findings of ``other``, without its figures and its history."""
+        """Merge another checker's evaluated requirements, violations and doubts into these findings.
+
+        Its statistics and its history are not merged.
+        """
         self.evaluate(*other.evaluated)
         self.violated += [name for name in other.violated if name not in self.violated]
         self.problems += other.problems
@@ -58,7 +61,7 @@ class Judgement:
 
 @dataclass(slots=True)
 class Exchange:
-    """The circumstances of one finished operation that the history does not record."""
+    """The details of one request that the history omits: its node, the kind of reply, and whether the node was down."""
 
     node: str
     final: bool
@@ -133,6 +136,6 @@ class Workload:
         raise NotImplementedError
 
     def final_reads(self, history: History) -> list[tuple[str, Operation]]:
-        """Return (node, operation) for each successful operation of the final reads."""
+        """Return (node, operation) for each successful read of the nodes' final state, made after the load ended."""
         exchanges = ((self.exchanges[operation.id], operation) for operation in history if operation.known)
         return [(exchange.node, operation) for exchange, operation in exchanges if exchange.final]

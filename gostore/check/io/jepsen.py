@@ -72,7 +72,7 @@ def read_objects(objects: Iterable[tuple[int, Any]], name: str) -> list[HistoryL
 
 
 def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
-    """Convert one parsed form into a list with one history line, or an empty list for an operation of the nemesis."""
+    """Convert one parsed Jepsen operation into a list with one :class:`HistoryLine`; empty for an injected fault."""
     if isinstance(form, list) and 3 <= len(form) <= 4 and isinstance(form[1], Keyword):
         form = dict(zip(("process", "type", "f", "value"), form, strict=False))  # Knossos' short notation
     if not isinstance(form, dict):
@@ -182,7 +182,10 @@ def history_of(
 
 
 def _own_history(entries: list[HistoryLine], name: str, model: CustomModel) -> History:
-    """Build a history for a user-defined model. An invocation's value is the argument, and a return's the result."""
+    """Build a :class:`History` from Jepsen-style lines, for a user-defined sequential specification.
+
+    An invocation's value is the argument, and a return's the result.
+    """
     history = History(model.name)
 
     def begin(entry: HistoryLine) -> Operation:

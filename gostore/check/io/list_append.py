@@ -91,7 +91,10 @@ def _model_of(entries: list[HistoryLine], steps: list[list[Step]], name: str, re
 def _writers(
     transactions: list[tuple[Operation, list[Step]]], first_lines: list[HistoryLine], name: str
 ) -> dict[tuple[FrozenValue, FrozenValue], Operation]:
-    """Map each (key, element) to the transaction that appended it. ``first_lines`` is indexed by transaction id."""
+    """Map each (key, list element) to the transaction that appended it.
+
+    ``first_lines`` holds the line of each transaction's invocation, by id, for the error about a repeated append.
+    """
     writers: dict[tuple[FrozenValue, FrozenValue], Operation] = {}
     for operation, steps in sorted(transactions, key=lambda transaction: transaction[0].id):
         for key, value in ((key, value) for kind, key, value in steps if kind == "append"):
@@ -119,7 +122,10 @@ def _steps(entry: HistoryLine, name: str) -> list[Step]:
 
 @dataclass(slots=True)
 class _ListVersions:
-    """Derives the versions of list elements, and rewrites each result for :mod:`gostore.check.txn.transactions`."""
+    """Derives version numbers from the lists that list-append transactions read, for the serializability checker.
+
+    Each result is rewritten in the format of :mod:`gostore.check.txn.transactions`.
+    """
 
     transactions: list[tuple[Operation, list[Step]]]
     writers: dict[tuple[FrozenValue, FrozenValue], Operation]
@@ -220,10 +226,11 @@ class _ListVersions:
     def _dirty_reads(
         self, me: str, key: FrozenValue, label: str, items: list[FrozenValue], *, in_order: bool
     ) -> list[list[str]]:
-        """Test each element: was it aborted (G1a), or read without the other appends of its transaction (G1b)?
+        """Check the elements of a list that was read for aborted reads (G1a) and intermediate reads (G1b).
 
-        The dependency graph knows only the version of a whole list, which is that of its last element. ``items`` are
-        the elements that other transactions appended. G1b is tested only if they are ``in_order``, the key's one order.
+        An intermediate read sees an element without the other appends of its transaction. The dependency graph knows
+        only the version of a whole list, which is that of its last element. ``items`` are the elements that other
+        transactions appended. G1b is tested only if they are ``in_order``, the key's one order.
         """
         found: dict[str, str] = {}
         for number, run in groupby(items, lambda item: self.writers[key, item].id):

@@ -40,7 +40,7 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
-    """The result of the linearizability check for one key. ``steps`` counts the model steps that it took.
+    """The result of the linearizability check for one key. ``steps`` counts the operations that the search tried.
 
     Only the first :data:`EXPLAINED_MAX` non-linearizable keys have a ``counterexample``.
     """
@@ -139,7 +139,7 @@ def check_linearizable(
 
 
 def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -> tuple[KeyVerdict, ...]:
-    """Check every key with a small budget first, and then the undecided keys with the whole budget.
+    """Check each key's linearizability with a small search budget first, then the undecided keys with the whole budget.
 
     One non-linearizable key decides the history, so after that the undecided keys get only :data:`SETTLED_STEPS`.
     """

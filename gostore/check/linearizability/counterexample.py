@@ -143,7 +143,10 @@ def _shortest_prefix(problem: Problem, stuck: int, left: Budget) -> Problem:
 
 
 def _probe(problem: Problem, starts: Sequence[Configuration], operations: int, left: Budget) -> SearchOutcome:
-    """Run a trial search on part of the budget ``left``. Charge its steps and the cost of building the problem."""
+    """Run a linearizability search with a part of the budget ``left``, and return its outcome.
+
+    The search's steps and the cost of building the problem are deducted from ``left``.
+    """
     left.steps -= operations // 4
     part = left.part(PROBE_STEPS_MIN + PROBE_STEPS_EACH * operations)
     before = part.steps
@@ -153,7 +156,10 @@ def _probe(problem: Problem, starts: Sequence[Configuration], operations: int, l
 
 
 def _prefix(problem: Problem, last: int) -> Problem:
-    """Return the search problem cut off at the return of item ``last``; running operations get unknown outcomes."""
+    """Return the linearizability problem for the history up to the return of completed operation number ``last``.
+
+    Operations that are still running then get unknown outcomes.
+    """
     end = problem.items[last].returned
     running = [item for item in problem.items[last + 1 :] if item.invoked < end]
     opened = [(group.call, invoked) for group in problem.open for invoked in group.invoked if invoked < end]
@@ -163,7 +169,7 @@ def _prefix(problem: Problem, last: int) -> Problem:
 
 
 def _cuts(items: Sequence[Item]) -> Iterator[int]:
-    """Yield the indices at which a counterexample may start, so that the earlier operations can be left out.
+    """Yield the indices at which a linearizability counterexample may start, leaving out the earlier operations.
 
     Quiescent points, at which no operation is running, come first, latest first. A long history also gets a few other
     points. The last index is 0.
@@ -184,7 +190,7 @@ def _cuts(items: Sequence[Item]) -> Iterator[int]:
 
 
 def _starts(problem: Problem, cut: int, left: Budget) -> list[Configuration]:
-    """Return every search configuration that is reachable by linearizing the first ``cut`` completed operations.
+    """Return every state of the linearizability search that ordering the first ``cut`` completed operations can reach.
 
     The list is empty if the budget ``left`` does not suffice.
     """

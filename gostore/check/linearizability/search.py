@@ -65,7 +65,10 @@ state, and the number of placed operations in each class of open operations.
 
 @dataclass(slots=True)
 class Budget:
-    """The model steps and the memory that a search may still use. The search subtracts from them as it runs."""
+    """The steps and the memory that a linearizability search may still use.
+
+    The search subtracts from them as it runs.
+    """
 
     steps: int = STEPS_MAX
     memory_bytes: int = MEMORY_BYTES_MAX
@@ -102,7 +105,7 @@ class OpenClass:
 
 
 class SearchOutcome(Enum):
-    """The result of a search: a linearization exists, none exists, or the budget ran out."""
+    """The result of a linearizability search: a linearization exists, none exists, or its work budget ran out."""
 
     ORDER = "an order exists"
     NONE = "no order exists"
@@ -122,7 +125,7 @@ class Problem:
 
     @classmethod
     def of(cls, model: Model, operations: Sequence[Operation]) -> Problem:
-        """Build the search problem for these operations, omitting failed operations and reads with an unknown outcome.
+        """Build the input of a linearizability search, omitting failed operations and reads with an unknown outcome.
 
         Raises :class:`BadRequest` for an operation that the model lacks.
         """
@@ -176,12 +179,12 @@ class Search:
         self._earliest_behind = self._suffix_minima()
 
     def _suffix_minima(self) -> list[int]:
-        """Return, for each index, the earliest invocation position among the items from that index on."""
+        """Return, for each index into the completed operations, the earliest invocation from that index on."""
         backwards = [sys.maxsize, *(item.invoked for item in reversed(self.items))]
         return list(accumulate(backwards, min))[::-1]
 
     def _window(self, first: int) -> list[int]:
-        """Return the indices of the items after ``first`` that were invoked before it returned."""
+        """Return the indices of the later-returning operations concurrent with completed operation ``first``."""
         window = self._windows.get(first)
         if window is None:
             window, returned, index = [], self.items[first].returned, first + 1
@@ -210,7 +213,7 @@ class Search:
         return SearchOutcome.ORDER if self.ends else SearchOutcome.NONE
 
     def _new(self, configuration: Configuration) -> bool:
-        """Mark the configuration as visited and return True, unless a visited configuration subsumes it."""
+        """Mark a state of the linearizability search as visited and return True, unless a visited state subsumes it."""
         first, mask, state, used = configuration
         known = self._seen.setdefault((first, mask, state), [])
         for other in known:
@@ -221,7 +224,7 @@ class Search:
         return True
 
     def _place_reads(self, first: int, mask: int, state: State, used: tuple[int, ...]) -> Configuration:
-        """Append every eligible read that matches the state to the linearization, and return the new configuration."""
+        """Linearize every read that may come next and matches the object's state, and return the new search state."""
         step = self.model.step
         items = self.items
         placed = True
@@ -239,7 +242,7 @@ class Search:
         return (first, mask, state, used)
 
     def _successors(self, configuration: Configuration) -> list[Configuration]:
-        """Return the configurations that result from linearizing one more operation, most promising first.
+        """Return the search states that result from linearizing one more operation, most promising first.
 
         Completed operations are tried in order of return, and those with unknown outcomes last.
         """

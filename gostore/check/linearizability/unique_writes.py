@@ -47,17 +47,17 @@ class Version:
 
     @property
     def operations(self) -> list[Operation]:
-        """The write of this version, if known, followed by its reads."""
+        """The operation that wrote this value of the register or string, if known, then the reads that saw it."""
         return [self.writer, *self.reads] if self.writer is not None else self.reads
 
     @property
     def certain_previous(self) -> Version | None:
-        """The version that this one replaced or extended, if the object held that value only once; otherwise None."""
+        """The value (:class:`Version`) that this one replaced or extended, if the object held it only once, or None."""
         return self.previous if self.previous is not None and self.previous.certain else None
 
     @property
     def history(self) -> list[Operation]:
-        """All operations that may have written this version or any of its predecessors."""
+        """All operations that may have written this value, or an earlier value that it replaced or extended."""
         chain: dict[Version, None] = {}
         version: Version | None = self
         while version is not None and version not in chain:
@@ -104,7 +104,7 @@ def find_contradiction(model: Model, operations: Sequence[Operation]) -> list[Op
 
 
 class _RegisterVersions:
-    """The versions of one register, indexed by value."""
+    """The values that one register has held, each with the operations that wrote and read it."""
 
     def __init__(self, model: Register, calls: Iterable[tuple[Operation, Call]]) -> None:
         self.exact = True
@@ -124,7 +124,7 @@ class _RegisterVersions:
                     version.writers += (operation,)
 
     def read(self, operation: Operation, call: Call) -> None:
-        """Add a read to the version that it saw. Raises :class:`_ContradictionError` if the value was never written."""
+        """Attach a read to the write whose value it returned. Raises :class:`_ContradictionError` if there is none."""
         if call.kind == "cas":  # a failed compare-and-set only shows which value the register did not hold
             self.exact = False
             return
@@ -134,7 +134,7 @@ class _RegisterVersions:
         version.reads.append(operation)
 
     def existing(self) -> list[Version]:
-        """Return the unique versions that certainly existed.
+        """Return the register's values (:class:`Version`) that were written only once and that it certainly held.
 
         These are the initial version, those that were acknowledged or read, and those that a compare-and-set among them
         replaced.
@@ -160,7 +160,10 @@ class _RegisterVersions:
 
 
 class _StringVersions:
-    """The versions of one appendable string, indexed by the whole string. Its suffix identifies the latest append."""
+    """The values that one appendable string has held, each with its writes and reads.
+
+    The suffix of a value identifies its latest append.
+    """
 
     def __init__(self, model: KeyValueText, calls: Iterable[tuple[Operation, Call]]) -> None:
         self.exact = True
@@ -181,7 +184,7 @@ class _StringVersions:
         self._lengths = sorted({len(text) for text in self._appends})
 
     def read(self, operation: Operation, call: Call) -> None:
-        """Add a read to the version that it saw, stripping appends from its string until a known version is left."""
+        """Attach a read to the string value that it saw, stripping appended suffixes until a known value is left."""
         text = call.result
         new: list[Version] = []
         while text not in self._texts:
@@ -222,7 +225,10 @@ class _StringVersions:
         return self._appends[suffixes[0]], text[: -len(suffixes[0])]
 
     def existing(self) -> list[Version]:
-        """Return the versions that existed exactly once, plus one for each unread, unique acknowledged write."""
+        """Return the values (:class:`Version`) that the string held exactly once.
+
+        Each acknowledged write of a unique value that no read saw adds one more.
+        """
         versions = [version for version in self._texts.values() if version.certain]
         for writers in (*self._puts.values(), *self._appends.values()):
             self.exact = self.exact and len(writers) == 1
@@ -256,9 +262,10 @@ def _blocks(versions: Sequence[Version]) -> list[list[Version]]:
 
 
 def _evidence(version: Version, followers: Mapping[Version, Sequence[Version]]) -> list[Operation]:
-    """Return operations that prove that ``version`` existed: its writers, and reads of it or of a successor.
+    """Return operations that prove that the object held the value ``version``.
 
-    If there is no such read, the writers up to an acknowledged successor are the proof.
+    These are its writers, and reads of it or of a successor. If there is no such read, the writers up to an
+    acknowledged successor are the proof.
     """
     pending = {version: None}
     queue = [version]
@@ -299,7 +306,7 @@ def _check_blocks(blocks: Sequence[Sequence[Version]]) -> None:
 
 
 def _check_inside(block: Sequence[Version]) -> None:
-    """Raise :class:`_ContradictionError` if real time contradicts the order within a chain of consecutive versions.
+    """Raise :class:`_ContradictionError` if real time contradicts the order of a chain of consecutive writes and reads.
 
     Each write must precede its reads, and those must precede the next write.
     """

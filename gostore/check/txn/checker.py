@@ -77,7 +77,7 @@ class _CycleType(NamedTuple):
 
     @property
     def closed(self) -> bool:
-        """Whether the kind of the cycle's first edge is also allowed on the path back."""
+        """Whether the dependency kind (ww, wr, ...) of the cycle's first edge is allowed in the rest of the cycle."""
         return self.begins in self.kinds
 
 
@@ -207,7 +207,7 @@ def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STE
 def _shortest(
     graph: Dependencies, inside: frozenset[int], sought: _CycleType, more: tuple[str, ...], budget: Budget
 ) -> list[Edge] | None:
-    """Return the shortest cycle of the type ``sought`` in a component that the budget allows to find, or None."""
+    """Return the shortest dependency cycle of the type ``sought`` that is found within the step budget, or None."""
     best: list[Edge] | None = None
     needed = sought.again or (more[0] if more else None)
     for tries, edge in enumerate(edges_of(graph.graph, inside, sought.begins)):

@@ -56,7 +56,10 @@ class Dependencies:
 
 
 class _Builder:
-    """Builds the dependency graph of one history. A graph node is a transaction's index; unnamed writers follow."""
+    """Builds the dependency graph of a history of transactions.
+
+    A graph node is a transaction's index. Higher numbers stand for unknown writers of versions that were read.
+    """
 
     def __init__(self, transactions: Sequence[Transaction]) -> None:
         self.transactions = transactions
@@ -138,7 +141,7 @@ class _Builder:
             self.deleted.setdefault(key, []).append(version)
 
     def _versions_read(self) -> dict[str, dict[int, int]]:
-        """Map each key and version that committed transactions read to the earliest return among those readers."""
+        """Map key -> version -> earliest history position at which a committed transaction that read it returned."""
         first_return: dict[str, dict[int, int]] = {}
         for node, transaction in enumerate(self.transactions):
             if self.committed[node]:

@@ -103,7 +103,10 @@ class GreedyOrderSearch:
         """The backtracking stack: the untried constraints of each choice, and how many were learned before it."""
 
     def run(self) -> bool:
-        """Return whether all transactions could be executed. False means only that this attempt failed."""
+        """Return whether greedy execution found a serial order of all transactions.
+
+        False means only that this attempt failed.
+        """
         for number in range(len(self._after)):
             self._push(number)
         while len(self._executed) < len(self._after):
@@ -163,7 +166,7 @@ class GreedyOrderSearch:
                 self._unread[key, self._sources.source[number, key]] += change
 
     def _release(self, key: FrozenValue) -> None:
-        """Requeue the transactions that a read or write of this register may have unblocked."""
+        """In the search for a serial order, requeue transactions that a use of this register may have unblocked."""
         value = self._writer.get(key)
         if self._unread.get((key, value), 0) == 1:  # the last reader may be the one that replaces the value
             for reader in self._sources.readers[key, value]:
@@ -180,7 +183,7 @@ class GreedyOrderSearch:
                     return
 
     def _resolve(self) -> bool:
-        """Resolve a deadlock by undoing a write that was executed too early. Return False if no choice is left.
+        """Undo a premature write when the search for a serial order is deadlocked. Return False if no choice is left.
 
         The wait-for cycle is found by following the waits from any remaining transaction until one repeats.
         """
@@ -215,7 +218,10 @@ class GreedyOrderSearch:
         return False
 
     def _choose(self, choices: list[tuple[int, int]]) -> bool:
-        """Enforce the last ordering constraint in ``choices``, and keep the others as alternatives for backtracking."""
+        """Require the last pair of transactions in ``choices`` to run in that order, and return True.
+
+        The other pairs are kept as alternatives for backtracking.
+        """
         first, second = choices.pop()
         self._choices.append((choices, len(self._learned)))
         if second in self._position:

@@ -48,7 +48,7 @@ class Txn:
 
 
 def txn_of(operation: Operation) -> Txn:
-    """Reduce the steps of an operation to a :class:`Txn`, recording reads that contradict its earlier steps."""
+    """Convert a transaction in a history to a :class:`Txn`, noting reads that contradict its earlier accesses."""
     known = operation.outcome is Outcome.OK
     txn = Txn(f"T{operation.id}", operation.outcome, operation.invoked, operation.returned if known else None)
     for kind, raw, raw_value in operation.result if known else operation.argument or ():
@@ -68,7 +68,7 @@ def txn_of(operation: Operation) -> Txn:
 
 
 def show(frozen: FrozenValue) -> str:
-    """Format a frozen register name or value for a message."""
+    """Format a register's name or value, given in the checker's hashable form, for a message."""
     return show_value(thaw(frozen))
 
 
@@ -146,7 +146,10 @@ def _read_anomaly(txn: Txn, key: FrozenValue, value: FrozenValue, writers: Seque
 
 
 def known_order(found: ReadsFrom, *, strict: bool) -> Dependencies:
-    """Build the graph of the dependencies that hold for every order of the writes. Its cycles are named anomalies."""
+    """Return the graph of the transaction dependencies that hold for every order of the writes.
+
+    Each of its cycles is an anomaly with a standard name, such as G1c.
+    """
     graph = Dependencies([txn.name for txn in found.txns], anomalies=list(found.anomalies))
     names = graph.names
 

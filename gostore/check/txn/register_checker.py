@@ -136,8 +136,9 @@ class _RegisterChecker:
             raise _OutOfStepsError("the check found no answer within its step budget; try a larger one")
 
     def _search(self) -> list[Anomaly]:
-        """Infer constraints and search exhaustively. Return the anomaly that rules out a serial order, or an empty
-        list.
+        """Search exhaustively for a serial order, after inferring the constraints on it.
+
+        Return a list with the anomaly that rules out a serial order, or an empty list.
         """
         reads_from = self._reads_from
         if len(reads_from.txns) > FORCED_MAX:

@@ -102,7 +102,7 @@ def source_of_value(value: Any, name: str) -> tuple[str, Iterable[str]]:
 
 
 def reference_to(function: Callable[..., Any]) -> str:
-    """Return an expression that imports a function of GoStore, and that also works on nodes of the last release."""
+    """Return a source expression that imports a function of GoStore and also works on nodes of the last release."""
     module, name = released_name(function.__module__, function.__name__)
     return f"__import__({module!r}, fromlist=['']).{name}"
 
@@ -145,7 +145,7 @@ class Collector:
         return "".join(f"{part}\n" for part in (_FUTURE, *sorted(self.imports), *self.definitions))
 
     def define(self, thing: Any, name: str = "", *, is_bare: bool = False) -> tuple[int, int]:
-        """Emit the definition of a class or function, preceded by its dependencies.
+        """Append the definition of a class or function to the generated source, preceded by its dependencies.
 
         ``name`` is the name by which dependent code refers to it. ``is_bare`` omits its decorators.
 
@@ -189,9 +189,10 @@ class Collector:
         return first, len(self.definitions) - before
 
     def _given_again(self) -> list[str]:
-        """Return statements that restore literal values which executing the definitions may have changed.
+        """Return statements for the generated source that reset literal values to those in the user's program.
 
-        For example, a decorator that counts its calls has already run in the program, and runs again on the node.
+        Executing the definitions may have changed these values. For example, a decorator that counts its calls has
+        already run in the program, and runs again on the node.
         """
         reached: set[str] = set()
         waiting = [*self._runs]
@@ -261,7 +262,7 @@ class Collector:
         return substitute_expressions(definition, replacements) if replacements else definition
 
     def _without_late(self, thing: Any, definition: Definition, scope: Mapping[str, Any]) -> Definition:
-        """Return the definition without decorators that register it in an object, such as ``@app.route("put")``."""
+        """Return a definition's source without decorators that register it in an object, like ``@app.route("put")``."""
         late = self._late & _used_by(definition) & definition_time_names(definition.node)
         replacements: dict[ast.expr, str] = {}
         inside = definition.node.body if isinstance(definition.node, ast.ClassDef) else []
@@ -278,7 +279,7 @@ class Collector:
         return definition
 
     def _add_bases(self, cls: type, node: Any, scope: dict[str, Any]) -> None:
-        """Bind the names of the base classes to the classes that they referred to when ``cls`` was created."""
+        """Bind the base class names in the source of ``cls`` to the classes they referred to when it was created."""
         for base, text in zip(cls.__bases__, node.bases, strict=False):
             if isinstance(text, ast.Call):  # `class Pair(namedtuple("Pair", "a b"))`
                 continue
@@ -313,7 +314,7 @@ class Collector:
         return result
 
     def _assign(self, thing: Any, path: str, value: Any) -> None:
-        """Emit a statement that repeats the program's assignment or deletion of the attribute ``path`` of ``thing``."""
+        """Generate a statement that sets or deletes the attribute ``path`` of ``thing``, as the user's program did."""
         owner, _, name = mangled(path).rpartition(".")
         if value is NOTHING:
             self.definitions.append(f"{name!r} in vars({owner}) and delattr({owner}, {name!r})")
@@ -330,7 +331,7 @@ class Collector:
         self._awaits = awaited
 
     def _add(self, name: str, value: Any, user: Any) -> None:
-        """Emit the import or definition of ``name``, a dependency of the class or function ``user``."""
+        """Generate the import or definition of ``name``, which the class or function ``user`` needs."""
         if name in self._seen:
             if self._seen[name] is value:
                 return
@@ -388,7 +389,7 @@ class Collector:
         (self._later if self._awaits and self._open else self.definitions).append(statement)
 
     def _made(self, name: str, value: Any, user: Any) -> str:
-        """Return an expression for ``value``, which ``user`` refers to as ``name``.
+        """Return source that recreates ``value``, which the class or function ``user`` refers to as ``name``.
 
         Raises :class:`PolicyError` if the value cannot be serialized.
         """
@@ -601,7 +602,7 @@ def _home_of(value: Any) -> tuple[str, str] | None:
 
 
 def _undecorated(function: Any, name: str) -> Any:
-    """Return the undecorated function, if the decorators in its source explain its wrappers; otherwise ``function``."""
+    """Return the function inside the wrappers if the decorators in its source produce them; otherwise ``function``."""
     for each in dict.fromkeys((name, getattr(function, "__name__", name))):
         for *around, inner in layers_of(function, each):
             definition = definition_of(inner)

@@ -29,7 +29,7 @@ Span = tuple[int, int, int, int]
 
 
 def substitute_expressions(found: Definition, made: Mapping[ast.expr, str]) -> Definition:
-    """Return the definition with each expression in ``made`` replaced by its new source, preserving line numbers."""
+    """Return a class's or function's source with each expression in ``made`` replaced, keeping line numbers."""
     starts = [0, *itertools.accumulate(len(line.encode()) for line in found.lines)]
     text = "".join(found.lines).encode()
     for expression, value in sorted(made.items(), key=lambda each: _span(each[0]), reverse=True):

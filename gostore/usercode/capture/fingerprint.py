@@ -1,4 +1,4 @@
-"""Fingerprint the code that produced a row of a sweep: a hash of a function and all user code that it depends on.
+"""Hash a function and all user code that it depends on, to identify the code behind a result row of a parameter sweep.
 
 The hash covers bytecode rather than source. Comments and layout therefore do not matter, and functions without source,
 such as a lambda typed at a prompt, can be hashed. Installed packages, including GoStore, are not hashed; a row records
@@ -46,7 +46,7 @@ FORMER_DIGITS: Final = 12
 
 
 class CodeFingerprint:
-    """The fingerprint and the dependencies of a function.
+    """The hash and the dependencies of a function, which identify the code behind the result rows of a parameter sweep.
 
     ``digest`` is the hash, 24 hexadecimal digits. Its first half is the hash that earlier releases computed, so that
     their rows can still be found. That half ignores the imports of the user's modules and the attributes of objects.
@@ -75,7 +75,7 @@ class CodeFingerprint:
 
     @functools.cached_property
     def text(self) -> str:
-        """A hash of the source instead of the bytecode, which is therefore the same in every version of Python.
+        """A hash of the function's source instead of its bytecode, and therefore the same in every version of Python.
 
         Layout affects this hash, but comments do not.
         """
@@ -111,7 +111,10 @@ class _BytecodeHasher:
             self._hash.update(len(text).to_bytes(8, "big") + text)
 
     def _name_of(self, definition: type | types.FunctionType) -> tuple[str, str]:
-        """Return the module and name under which a definition is hashed. A move inside GoStore changes neither."""
+        """Return the module and name under which a class or function is hashed.
+
+        A move inside GoStore changes neither.
+        """
         return released_name(self._called.get(definition.__module__, definition.__module__), definition.__qualname__)
 
     def add(self, value: object, depth: int) -> None:
@@ -163,7 +166,7 @@ class _BytecodeHasher:
                 self.add(member, depth + 1)
 
     def _counts(self, name: str, value: object) -> bool:
-        """Return whether a class attribute is hashed.
+        """Return whether a class attribute is part of the code hash. Python's own bookkeeping attributes are not.
 
         Bookkeeping attributes that Python adds to every class are not.
         """
@@ -272,7 +275,10 @@ def _without_comments(text: str) -> str:
 
 
 def _called_elsewhere(module: str) -> dict[str, str]:
-    """Map a user module's name to ``__main__``, or ``__main__`` to the script's importable module name."""
+    """Return ``{module: other name}``, the name that a user's file would have if run as a script instead of imported.
+
+    For ``__main__``, the other name is the script's module name. The result is empty if there is no other name.
+    """
     if module != "__main__":
         return {} if _is_installed(module) else {module: "__main__"}
     file = getattr(sys.modules.get(module), "__file__", None)

@@ -153,7 +153,7 @@ _FILL: Final = (
 
 
 def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
-    """Return the statements that the class transitively depends on, in source order."""
+    """Return the top-level statements of a notebook or file that the class ``class_name`` needs, in source order."""
     classes = {name for s in statements if s.defines for name in s.binds}
     modules = {name for s in statements if isinstance(s.node, ast.Import | ast.ImportFrom) for name in s.binds}
     stars = [index for index, statement in enumerate(statements) if "*" in statement.binds]
@@ -179,8 +179,9 @@ def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
 
 
 def _note_registers(statements: list[_Statement]) -> None:
-    """Add indirect mutations to each statement's ``changes``, such as a registry that a decorator, base or helper
-    fills.
+    """Record in each statement's ``changes`` the names that it mutates indirectly, through a decorator, base or helper.
+
+    An example is a registry that a decorator fills.
     """
     alters: dict[str, set[str]] = {}
     for statement in statements:

@@ -44,7 +44,7 @@ def _part(owner: Any, name: str) -> Any:
 
 
 def assigned_by_program() -> set[str]:
-    """Return the fully qualified names (``module.attribute``) of all attributes that the program's source assigns."""
+    """Return the fully qualified names (``module.attribute``) of all attributes that the user's program assigns."""
     notebook = [_stores(text) for text in cells(history=False)]
     main = getattr(sys.modules.get("__main__"), "__file__", None)
     notebook += [_stores(text) for text in itertools.islice(texts_of_file(main), 1)] if main else []

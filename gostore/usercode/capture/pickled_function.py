@@ -48,7 +48,10 @@ class PickledFunction:
     modules: str
 
     def open(self) -> Callable[..., Any]:
-        """Install the bundled modules and return the unpickled function. Exceptions raised by the modules propagate."""
+        """Make the user's modules that were sent with the function importable, and return the unpickled function.
+
+        Exceptions raised by the modules propagate.
+        """
         # Use a fresh `__main__`, so that user code sees only the user's names and none of the worker's.
         main = sys.modules["__main__"] = types.ModuleType("__main__")
         for name, lines in self.cells.items():
@@ -209,7 +212,10 @@ def _alias(name: str, parameters: list[str], held: list[Any]) -> Any:
 
 
 def _class(make: Callable[..., type], args: tuple[Any, ...]) -> type:
-    """Recreate a class without the user's ``__init_subclass__`` and metaclass hooks, which ran in the sender."""
+    """Recreate a class while unpickling, skipping the user's ``__init_subclass__`` and metaclass hooks.
+
+    The hooks already ran in the process that sent the class.
+    """
     bases = next(each for each in args if isinstance(each, tuple))
     above = dict.fromkeys(cls for base in bases for cls in getattr(base, "__mro__", ()) if _is_sent(cls))
     hooks = {cls: vars(cls)["__init_subclass__"] for cls in above if "__init_subclass__" in vars(cls)}
@@ -226,7 +232,7 @@ def _class(make: Callable[..., type], args: tuple[Any, ...]) -> type:
 
 
 def _is_sent(cls: type) -> bool:
-    """Return whether a class was recreated by :func:`_class` rather than imported."""
+    """Return whether a class cannot be found under its name in its module, as when it was unpickled by value."""
     return getattr(sys.modules.get(cls.__module__), cls.__name__, None) is not cls
 
 

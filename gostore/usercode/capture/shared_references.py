@@ -44,16 +44,22 @@ class AliasTable:
                 self.note(each, f"{before}{text}{after}", is_late=is_late_inside, is_late_inside=is_late_inside)
 
     def find(self, value: Any) -> Expression | None:
-        """Return the expression recorded for ``value``, or None if there is none."""
+        """Return the expression by which the generated source already refers to the object ``value``, or None."""
         return self._known.get(id(value))
 
     def holds(self, value: Any) -> bool:
-        """Return whether ``value`` contains an already recorded value. A cyclic value is treated as having no parts."""
+        """Return whether ``value`` contains an object that the generated source already defines.
+
+        A cyclic value is treated as having no parts.
+        """
         parts = _all_parts_of(value) if self._known else ()
         return any(id(part) in self._known for part in parts if part is not value)
 
     def repeated_in(self, value: Any) -> list[Any]:
-        """Return the unrecorded mutable objects that occur more than once in ``value``, innermost first."""
+        """Return the mutable objects that occur repeatedly in ``value`` and are not yet in the generated source.
+
+        The innermost objects come first.
+        """
         counts: dict[int, int] = {}
         parts = _all_parts_of(value, counts)
         return [part for part in parts if counts[id(part)] > 1 and id(part) not in self._known]

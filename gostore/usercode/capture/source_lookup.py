@@ -184,7 +184,7 @@ def assigned_in(definition: Definition, thing: Any) -> dict[str, Any]:
 
 
 def texts_that_assign(definition: Definition, thing: Any) -> dict[str, set[str]]:
-    """Return the user's source texts that may reassign an attribute which ``definition`` computes by a call.
+    """Return the texts of user files and cells that may reassign an attribute which ``definition`` computes by a call.
 
     Each text maps to the attribute names that it assigns, including ``"setattr"`` if it calls that function.
     """
@@ -286,12 +286,18 @@ def _defined_in(module: types.ModuleType, name: str, value: Any) -> list[Any]:
 
 
 def _file_of(thing: Any) -> str | None:
-    """Return the file of the module that defines ``thing``. A class without methods has no code object to name it."""
+    """Return the file of the module that defines the class or function ``thing``, or None.
+
+    A class without methods has no code object that names its file.
+    """
     return getattr(sys.modules.get(thing.__module__), "__file__", None)
 
 
 def _texts(file: str | None, *, history: bool = True) -> Iterator[str]:
-    """Yield all candidate source texts, the most likely first. ``history`` includes IPython's input history."""
+    """Yield the texts in which to look for a definition: the versions of ``file``, then the notebook's cells.
+
+    ``history`` includes IPython's input history.
+    """
     if file is not None:
         yield from texts_of_file(file)
     yield from cells(history=history)

@@ -316,7 +316,7 @@ def value_of(expression: ast.expr, scope: Mapping[str, Any]) -> Any:
 
 
 def _defaults(function: types.FunctionType, node: Any, scope: Mapping[str, Any]) -> Changes:
-    """Return the changes to a function's argument defaults, and the literal attributes set on the function."""
+    """Return how a live function's argument defaults differ from its source, and the literal attributes set on it."""
     arguments = getattr(node, "value", node).args
     named = function.__kwdefaults__ or {}
     values: dict[str, Any] = {}
@@ -403,8 +403,9 @@ class _Attributes:
         }
 
     def _has_bases(self) -> bool:
-        """Return whether the bases in the source can be those of the live class; their names may have been rebound
-        since.
+        """Return whether the bases in a ``class`` statement can be those of the class in memory.
+
+        The names of the bases may have been rebound since the class was created.
         """
         bases = self._cls.__bases__
         if len(self._node.bases) != len(bases) or tuple in bases or hasattr(self._cls, "__total__"):
@@ -417,7 +418,7 @@ class _Attributes:
         )
 
     def _has_fields(self) -> bool:
-        """Return whether the source and the live class annotate the same names."""
+        """Return whether a ``class`` statement and the class in memory annotate the same names."""
         private = f"_{self._cls.__name__.lstrip('_')}__"
         annotated = {name.replace(private, "__") for name in _annotated_in(self._cls)}
         fields = [part for part in statements(self._node, inside=False) if isinstance(part, ast.AnnAssign)]
@@ -437,8 +438,9 @@ class _Attributes:
         return defaults | getattr(self._cls, "_field_defaults", {})
 
     def _functions(self) -> Changes | None:
-        """Return the replaced or deleted methods and the changed argument defaults, or None if the source does not
-        match.
+        """Return the methods and argument defaults of a class in memory that differ from its ``class`` statement.
+
+        The result is None if the statement cannot have created the class.
         """
         changes = Changes()
         is_recognised = any(is_part(function, self._cls) for function in functions_of(self._cls))
@@ -477,8 +479,9 @@ class _Attributes:
         return value is not NOTHING and not is_plain(value) and not isinstance(value, _HOLDERS)
 
     def _is_added(self, name: str) -> bool:
-        """Return whether the program may have added this attribute, as opposed to Python, a decorator or the class
-        body.
+        """Return whether the user's program may have added the attribute ``name`` to a class after its definition.
+
+        Attributes that come from Python, a decorator or the class body do not count.
         """
         value = self._live[name]
         if name[:2] == "__" or isinstance(value, types.MemberDescriptorType | types.GetSetDescriptorType):

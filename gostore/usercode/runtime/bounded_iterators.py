@@ -1,4 +1,4 @@
-"""Bounded replacements for iterators that C code could consume forever, out of reach of the step limit.
+"""Bounded replacements for iterators that C code could consume forever, unnoticed by the limit on loop iterations.
 
 ``sum(range(10**12))`` and ``max(itertools.count())`` are single calls that nothing can interrupt. The replacements
 behave like the originals, but raise :class:`EndlessLoop` after :data:`VALUES_MAX` values. A range within that limit
@@ -19,7 +19,7 @@ ENDLESS: Final = "this code does not end: look for a loop that never stops"
 
 
 class EndlessLoop(RuntimeError):
-    """A callback exceeded its step limit, probably because of an infinite loop."""
+    """A callback of user code exceeded its limit on loop iterations and calls, probably because of an infinite loop."""
 
 
 class _LimitGuard:
@@ -91,7 +91,7 @@ class _LongRange(Sequence[int]):
 
 
 def bounded_range(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Return the bounded replacement if ``function`` is the built-in ``range``, otherwise ``function`` itself."""
+    """Return a ``range`` with limited iterations if ``function`` is the built-in ``range``, otherwise ``function``."""
     return _range if function is range else function
 
 
@@ -104,7 +104,10 @@ def _bounded_range(values: range) -> Any:
 
 
 def bounded_iter(*args: Any) -> Iterator[Any]:
-    """Replace ``iter``, bounding its two-argument form, which calls a function until it returns a sentinel."""
+    """Return an iterator like ``iter``, but limit the calls of the two-argument form; this is user code's ``iter``.
+
+    That form calls a function until it returns a sentinel.
+    """
     return _bounded(iter(*args)) if len(args) == 2 else iter(*args)
 
 

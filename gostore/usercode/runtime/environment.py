@@ -1,8 +1,8 @@
 """The environment in which a node's code runs, with replacements for ``print``, ``random`` and the clocks.
 
-``print`` adds a note to the diagram, and ``random`` uses the node's own generator. Using files, sockets, threads or the
-keyboard raises an error that names the alternative. This protects a notebook from mistakes, but it is not a security
-boundary: a grader needs a separate process.
+``print`` adds a note to the run's space-time diagram, and ``random`` uses the node's own generator. Using files,
+sockets, threads or the keyboard raises an error that names the alternative. This protects a notebook from mistakes, but
+it is not a security boundary: a grader needs a separate process.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class ProtocolEnvironment:
         return self.steps.names
 
     def builtins(self) -> dict[str, Any]:
-        """Return the builtins for the module in which the node's class is loaded."""
+        """Return the builtins for a protocol node's code, with ``print``, imports and forbidden functions replaced."""
         own = {**self.steps.names, **_REFUSING, "print": self._print, "__import__": self._import}
         return vars(builtins) | own | self._virtual()
 
@@ -74,7 +74,7 @@ class ProtocolEnvironment:
         return {VIRTUAL: True} if self.clock.steady_s is not None else {}
 
     def sleep(self, seconds: float) -> None:
-        """Replace ``time.sleep`` by raising :class:`Refused`, because a callback must not block."""
+        """Raise :class:`Refused`, because a callback must not block; this is ``time.sleep`` in a protocol's code."""
         raise Refused("time.sleep(): it would stop the whole node: use me.timer(name, seconds)")
 
     def _print(self, *values: object, sep: str | None = " ", end: str | None = "\n", **_: Any) -> None:
@@ -132,7 +132,7 @@ class ProtocolEnvironment:
 
 
 class ServiceEnvironment(ProtocolEnvironment):
-    """The environment of a service on a simulated node: unrestricted Python with the node's clocks and randomness."""
+    """The environment of a user's service on a simulated node: full Python with the node's clocks and randomness."""
 
     def __init__(self, rng: Rng, clock: Clock) -> None:
         super().__init__(rng, print, clock)

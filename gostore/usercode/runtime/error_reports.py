@@ -35,7 +35,7 @@ def collecting() -> Iterator[list[str]]:
 
 
 def note_failure(text: str) -> None:
-    """Record that user code has crashed a node, or that a node runs without the user's class.
+    """Record that user code has crashed a node, or that a node runs without the class that the user supplied for it.
 
     ``text`` names the node and the cause. It goes to the innermost :func:`collecting` block, and is dropped if there is
     none.
@@ -115,8 +115,9 @@ def failure_facts(source: PolicySource, callback: str, error: BaseException) -> 
 
 
 def line_below(place: str, text: str) -> str:
-    """Format the offending line for display below an error message.
+    """Format the source line that raised an error, for display below the error message.
 
-    ``place`` is empty if the line is outside the class.
+    ``place`` says where the line is, and is empty if it is outside the user's class. ``place`` is empty if the line is
+    outside the class.
     """
     return f"\n    {place}: {text}" if place else f"\n    {text}" if text else ""

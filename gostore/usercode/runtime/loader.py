@@ -1,4 +1,4 @@
-"""Load a user's class from its source, for a protocol node, a policy slot of the store, or a grader."""
+"""Load a user's class from its source: for a protocol node, as a replaceable policy of the store, or for a grader."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ VIRTUAL: Final = "__virtual__"
 
 
 class Code:
-    """A user's source, compiled once with step counting, from which each node loads its own copy of the class.
+    """A user's source, compiled once with a limit on loop iterations and calls; each node loads its own class from it.
 
     The constructor raises :class:`PolicyError`, showing the offending line, if the source does not compile.
     """
@@ -82,10 +82,10 @@ class Code:
                 setattr(cls, name, first)
 
     def _same(self, number: int, value: Any) -> Any:
-        """Return the first node's value for top-level assignment ``number``, so that all nodes agree on random
-        literals.
+        """Return the value that top-level assignment ``number`` of the user's source had on the first node that ran it.
 
-        This matches a notebook, where the assignment also runs only once.
+        All nodes thus agree on random literals; a value that is not a literal is returned unchanged. This matches a
+        notebook, where the assignment also runs only once.
         """
         known = self._first.get(number)
         if known is not None and known[1] and _packed(value) == known[1]:

@@ -140,7 +140,10 @@ class IsolatedModules:
                 setattr(owner, path[-1], self._copied(value))
 
     def _copied(self, value: Any) -> Any:
-        """Return a copy of ``value`` that uses the node's own classes. Callables are returned unchanged."""
+        """Return a copy of ``value`` that uses the classes of a node's private modules.
+
+        Callables are returned unchanged.
+        """
         if callable(value):
             return value
         try:
@@ -198,8 +201,9 @@ class _Names(UserDict[str, Any]):
 
 
 def _is_assigned(value: object, loaded: object) -> bool:
-    """Return whether the program seems to have assigned the module attribute ``value``, which a reload set to
-    ``loaded``.
+    """Return whether the user's program seems to have assigned a module attribute after the module's import.
+
+    ``value`` is the attribute in the program, and ``loaded`` is its value in a fresh copy of the module.
     """
     if is_plain(value):
         return loaded is NOTHING or (is_plain(loaded) and loaded != value)

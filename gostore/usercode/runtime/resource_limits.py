@@ -50,7 +50,7 @@ _TICK_S: Final = 1.0
 
 
 class TakesTooLong(RuntimeError):
-    """A callback exceeded its CPU time limit in C code, where steps cannot be counted."""
+    """A callback of user code exceeded its CPU time limit, typically in C code, whose loops cannot be counted."""
 
 
 def node_bytes_max(nodes: int = 1) -> int:
@@ -84,7 +84,7 @@ class ResourceLimits:
 
     @contextlib.contextmanager
     def applied(self) -> Iterator[None]:
-        """Enforce the limits for the duration of the block, in which the caller steps the simulation."""
+        """Enforce the memory and CPU time limits on user code within the block, which runs the simulation."""
         before = data_bytes()
         if before is not None and resource is not None:
             usual = resource.getrlimit(resource.RLIMIT_DATA)
@@ -138,7 +138,7 @@ class ResourceLimits:
 
 
 def _in_class(frame: FrameType | None) -> bool:
-    """Return whether the user's class is on the call stack, as opposed to only its caller or cleanup code."""
+    """Return whether code from the source of a user's protocol or policy class is on the call stack of ``frame``."""
     while frame is not None:
         if frame.f_code.co_filename.startswith("<policy "):
             return True

@@ -30,7 +30,7 @@ CALLBACKS: Final = itertools.count()
 
 
 class StepBudget:
-    """A step budget for user code, refilled before each callback.
+    """A budget of steps (loop iterations and function calls) for user code, refilled before each callback.
 
     ``names`` holds the builtins that the instrumented code needs; they stay the same for the lifetime of this object.
     Counting a step costs one C call, with no clock read and no arithmetic.
@@ -51,7 +51,10 @@ class StepBudget:
         }  # fmt: skip
 
     def _more(self) -> Any:
-        """Append and return an iterator over one callback's steps. :meth:`_end` is called when it runs out."""
+        """Add and return an iterator with one item for each loop iteration or call that a callback may make.
+
+        :meth:`_end` is called when it runs out.
+        """
         left: Any = iter(_STEPS)
         self._parts += left, iter(self._end, None)
         self._count, self._begin_again = left.__length_hint__, left.__setstate__
@@ -62,7 +65,7 @@ class StepBudget:
             raise EndlessLoop(ENDLESS)
 
     def allow(self) -> None:
-        """Reset the budget to :data:`STEPS_MAX` steps at the start of a callback."""
+        """Allow the callback that is about to start :data:`STEPS_MAX` loop iterations and function calls."""
         next(CALLBACKS)
         if not self._count():
             self._left = self._more()
@@ -73,11 +76,14 @@ class StepBudget:
 
     @property
     def exhausted(self) -> bool:
-        """Whether the running callback has used up its step budget."""
+        """Whether the running callback has used up its budget of loop iterations and function calls."""
         return self._count() == 0
 
     def _caught(self) -> None:
-        """Charge for a caught exception, which is slower than a step and gets slower as its context chain grows."""
+        """Deduct a caught exception from the callback's budget of loop iterations and calls.
+
+        An exception is slower than a loop iteration, and gets slower as its context chain grows.
+        """
         error = sys.exception()
         count = CAUGHT_STEPS if error is not None else 0  # `finally` also runs without an exception
         while error is not None:
@@ -92,7 +98,7 @@ UNCOUNTED: Final[dict[str, Any]] = {
 
 
 def insert_step_counting(tree: ast.Module) -> ast.Module:
-    """Instrument the syntax tree with step-counting calls, and return it."""
+    """Insert calls that count loop iterations and function calls into the syntax tree, and return the tree."""
     return _StepInstrumenter().visit(tree)  # type: ignore[no-any-return]
 
 

@@ -87,7 +87,7 @@ _STEADY: Final = ("monotonic", "perf_counter", "process_time", "thread_time")
 
 
 def _noted_functions(through: Callable[[Callable[[], Any]], Any]) -> dict[str, Callable[..., Any]]:
-    """Return the machine's clock functions, wrapped so that ``through`` records each result."""
+    """Return the clock functions of ``time`` by name, wrapped so that ``through`` records each result for replay."""
     names = [each for name in ("time", *_STEADY) for each in (name, f"{name}_ns")]
     functions: dict[str, Callable[..., Any]] = {
         name: partial(through, vars(_time)[name]) for name in names if name in vars(_time)

@@ -1,1 +1,1 @@
-"""Renders the state of a cluster at one moment: its ring, partitions, Raft groups and headline."""
+"""Renders the state of a cluster at one instant: its token ring, network partitions, Raft groups and a text summary."""

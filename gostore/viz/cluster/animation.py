@@ -24,13 +24,16 @@ Moment = tuple[Picture, dict[str, Any]]
 
 
 class AnimationFrames:
-    """The frames of the animation: the first state of a cluster, and its latest distinct states."""
+    """The frames of a cluster's SVG animation: the cluster's first state, and its latest distinct states."""
 
     def __init__(self) -> None:
         self._kept: list[Moment] = []
 
     def add(self, picture: Picture, ring: dict[str, Any]) -> None:
-        """Append a frame. It replaces the latest frame if the headline and the node states have not changed."""
+        """Append a cluster state to the animation, or replace the latest one if its headline and node states are equal.
+
+        It replaces the latest frame if the headline and the node states have not changed.
+        """
         same = bool(self._kept) and frame_signature(self._kept[-1][0]) == frame_signature(picture)
         # Always keep the first frame: without it, the reader cannot see what changed.
         self._kept = [*(self._kept[:-1] if same else self._kept), (picture, ring)]
@@ -41,12 +44,15 @@ class AnimationFrames:
         return self._kept[-1]
 
     def before(self) -> Sequence[Moment]:
-        """Return all frames except the latest one, oldest first."""
+        """Return the cluster states kept for the animation, oldest first, without the latest one."""
         return self._kept[:-1]
 
 
 def frame_signature(picture: Picture) -> list[Any]:
-    """Return the headline, node states and master of a cluster's view model, to compare animation frames."""
+    """Return the headline, node states and master (membership leader) from a cluster's drawing data.
+
+    Consecutive animation frames with equal results are merged.
+    """
     return [picture["story"]["head"], *([node["id"], node["state"], node["master"]] for node in picture["nodes"])]
 
 

@@ -1,8 +1,8 @@
 """Generates the live view's "why?" explanations from the cluster's current state and its recent events.
 
 The functions are pure. Each topic has a name, such as ``node:n3``, ``group:shard 4``, ``gauge:missing`` or ``master``.
-A picture includes all its explanations, so they match the instant that it shows, even during a rewind or without a
-kernel. Definitions of terms are in ``words.js``.
+A picture (the drawing data for one instant) includes all its explanations, so they match the instant that it shows,
+even during a rewind or without a kernel. Definitions of terms are in ``words.js``.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ Words = tuple[str, str]
 
 
 def build_explanations(moment: DisplayState) -> dict[str, list[str]]:
-    """Return all "why?" explanations for one picture, as a mapping from topic name to ``[title, text]``."""
+    """Return the live view's "why?" explanations of one cluster state, as a mapping from topic to ``[title, text]``."""
     names = [f"node:{name}" for name in moment.states]
     names += [f"group:{group['name']}" for group in moment.groups[:GROUPS_MAX]]
     if moment.snapshot.get("kind") != "protocol":
@@ -33,7 +33,10 @@ def build_explanations(moment: DisplayState) -> dict[str, list[str]]:
 
 
 def why(about: str, moment: DisplayState) -> Words:
-    """Return the title and text that explain the topic ``about``. For an unknown topic, the text says so."""
+    """Return the title and text of the live view's explanation of the topic ``about``, such as ``node:n3``.
+
+    For an unknown topic, the text says so.
+    """
     kind, _, name = about.partition(":")
     if kind == "node" and name in moment.states:
         return _node(name, moment)
@@ -90,7 +93,7 @@ def _node(name: str, moment: DisplayState) -> Words:
 
 
 def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
-    """Return a sentence that describes the partition, and a phrase that counts the voters on this node's side."""
+    """Return a sentence on the network partition, and a phrase that counts the Raft voters on a node's side."""
     side = next(side for side in moment.sides if name in side.nodes)
     fault = moment.past.cut(name)
     when = f" at {moment.past.at(fault)}" if fault else ""

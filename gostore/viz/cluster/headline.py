@@ -20,13 +20,13 @@ SHARDS_NAMED_MAX: Final = 3
 
 
 def story_of(moment: DisplayState) -> dict[str, str]:
-    """Return the headline as ``{"head", "more"}``: what is happening, and what it means."""
+    """Return the live view's summary of a cluster as ``{"head", "more"}``: what is happening, and what it means."""
     head, more = _story(moment)
     return {"head": head, "more": more}
 
 
 def news_of(moment: DisplayState) -> str:
-    """Return a headline that omits the consequences, for use while the audience is asked to predict them."""
+    """Return the live view's one-sentence cluster summary without the consequences, for the audience to predict."""
     return f"The network is cut. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
 
 
@@ -78,7 +78,10 @@ def _troubles(moment: DisplayState, words: Sequence[str] = _TROUBLES) -> str:
 
 
 def _what_next(moment: DisplayState) -> str:
-    """Explain what happens with the nodes that are paused, suspected, starting, joining or leaving."""
+    """Return a sentence on what happens next to the paused, suspected, starting, joining or leaving nodes.
+
+    Only the first of these states that any node has is described.
+    """
     if names := moment.named("paused"):
         return f"{_subject(names)} {_do(names, 'run')} no code; to the others {_it(names)} {_do(names, 'look')} dead."
     if names := moment.named("suspected"):
@@ -93,7 +96,7 @@ def _what_next(moment: DisplayState) -> str:
 
 
 def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
-    """Explain, in a few sentences, the consequences of these nodes being down."""
+    """Return a few sentences for the live view that explain the consequences of the nodes ``down`` being down."""
     lost = [group["name"] for group in moment.groups if group["state"] == "no quorum"]
     if lost:
         return [
@@ -117,7 +120,10 @@ def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
 
 
 def _election(moment: DisplayState) -> list[str]:
-    """Describe the election of a new master, if one is running or followed a fault; otherwise return no sentence."""
+    """Describe the election of a new master (the leader of the membership's Raft group), in a list of one sentence.
+
+    The list is empty unless an election is running or followed a fault.
+    """
     masters = next((group for group in moment.groups if group["name"] == "masters"), None)
     if masters is None:
         return []

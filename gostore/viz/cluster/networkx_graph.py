@@ -134,7 +134,7 @@ def circle(count: int) -> list[tuple[float, float]]:
 
 
 def order_around_ring(names: Sequence[str], sides: Sequence[PartitionSide]) -> list[str]:
-    """Return the order in which to draw the nodes, clockwise from the top.
+    """Return the order in which to draw the nodes around the token ring, clockwise from the top.
 
     This is the launch order, unless the network is partitioned. The nodes of each side are then made adjacent, so that
     one boundary can enclose them. Nodes that are down or paused belong to no side and keep their positions.
@@ -169,12 +169,15 @@ def turn_of(token: str) -> float:
 
 
 def width_of(start: str, end: str) -> float:
-    """Return the fraction of the ring between two tokens, 0 < width <= 1. Equal tokens mean the whole ring."""
+    """Return the fraction of the consistent-hashing ring between two tokens, 0 < width <= 1.
+
+    Equal tokens mean the whole ring.
+    """
     return ((int(end, 16) - int(start, 16)) % TOKENS or TOKENS) / TOKENS
 
 
 def _shares(arcs: Iterable[Sequence[Any]]) -> tuple[dict[str, float], dict[tuple[str, str], float]]:
-    """Return the fraction of the ring for each first owner, and for each pair (first owner, replica)."""
+    """Return the fraction of the token ring for each primary node, and for each (primary, replica) pair."""
     shares: dict[str, float] = {}
     pairs: dict[tuple[str, str], float] = {}
     for start, end, owners in arcs:

@@ -1,4 +1,4 @@
-"""Pure functions that find the sides of a network partition in a snapshot, and which side has a quorum.
+"""Pure functions that find the sides of a network partition in a cluster snapshot, and which side has a quorum.
 
 Two nodes are on the same side if messages pass between them in both directions, directly or through other nodes. A side
 has the quorum of a Raft group if it holds a majority of the group's voters.
@@ -25,7 +25,7 @@ class PartitionSide:
 
 
 def sides_of(snapshot: Mapping[str, Any]) -> tuple[PartitionSide, ...]:
-    """Return the sides of the partition, the one with the quorum first; empty if all running nodes are connected."""
+    """Return the sides of a network partition, the quorum's side first; empty if all running nodes are connected."""
     running = [node["name"] for node in snapshot["nodes"] if node.get("alive", True) and not node.get("paused")]
     cut = {(link["from"], link["to"]) for link in snapshot.get("links", ()) if is_cut(link)}
     if not cut:

@@ -26,8 +26,9 @@ Group = Mapping[str, Any]
 
 
 def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str, Any]:
-    """Return the data of the Raft panel, ``{"words", "trouble", "note", "rows"}``, for the snapshot ``about``.
+    """Return the data of the live view's table of Raft groups, for the cluster snapshot ``about``.
 
+    The result is ``{"words", "trouble", "note", "rows"}``, with a row for each group and a cell for each replica.
     ``nodes`` lists the node names in launch order.
 
     A row is ``{"id", "look", "word", "leader", "term", "commit", "committed", "last", "title", "cells"}``. ``look`` is
@@ -51,7 +52,7 @@ def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str,
 
 
 def terms_led(groups: Sequence[Group], node: str) -> str:
-    """List the groups that a node leads, by term: ``term 2: masters, shards 0, 4 · term 3: shard 5``."""
+    """List the Raft groups that a node leads, by term: ``term 2: masters, shards 0, 4 · term 3: shard 5``."""
     by_term: dict[int, list[str]] = {}
     for group in groups:
         if group["leader"] == node:
@@ -204,7 +205,7 @@ def _member(name: str, replica: Mapping[str, Any], group: Group) -> str:
 
 
 def _transfer(replica: Mapping[str, Any]) -> float | None:
-    """Return the fraction (0 to 1) of a snapshot that a replica has been sent, or None if no transfer is running."""
+    """Return the fraction (0 to 1) of a Raft snapshot sent to a replica, or None if no transfer is running."""
     if "sent_bytes" not in replica or replica["down"]:
         return None
     return float(min(replica["sent_bytes"] / max(replica["size_bytes"], 1), 1.0))

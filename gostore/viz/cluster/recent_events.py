@@ -48,7 +48,7 @@ class RecentEvents:
         return None
 
     def blow(self, node: str, before: Event | None = None) -> Event | None:
-        """Return the latest harmful fault that was injected into a node, optionally up to the event ``before``."""
+        """Return the latest event that injected a harmful fault into a node, optionally up to ``before``; or None."""
         for event in reversed(self._by_kind.get("fault", ())):
             earlier = before is None or event.stamp <= before.stamp
             if (
@@ -65,7 +65,7 @@ class RecentEvents:
         return restart is not None and (fault is None or fault.stamp < restart.stamp)
 
     def life(self, node: str) -> list[Event]:
-        """Return all events, of any node, since ``node`` last started."""
+        """Return the kept events of all nodes since ``node`` last started, or all kept events if that is unknown."""
         started = self.started(node)
         return self.events[self.events.index(started) :] if started else self.events
 
@@ -110,7 +110,7 @@ class RecentEvents:
         return heal if cut and heal and heal.stamp > cut.stamp and not self.cuts() else None
 
     def deposed(self, old: str, new: str, before: Event, won: Event) -> Event | None:
-        """Return the fault that kept the heartbeats of leader ``old`` from its successor ``new``, or None.
+        """Return the injected fault that explains why ``new`` replaced ``old`` as the leader of a Raft group, or None.
 
         ``before`` and ``won`` are the events of their elections. The fault must have been injected between the two.
         """

@@ -57,14 +57,15 @@ class DisplayState:
         return [name for name, state in self.states.items() if state in words]
 
     def node(self, name: str) -> Mapping[str, Any]:
-        """Return the snapshot's entry for the node ``name``."""
+        """Return the entry for the node ``name`` in the cluster snapshot."""
         entry: Mapping[str, Any] = next(node for node in self.snapshot["nodes"] if node["name"] == name)
         return entry
 
 
 def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> DisplayState:
-    """Derive the displayed state from a snapshot (schema: :mod:`gostore.viz.cluster.networkx_graph`) and the recent
-    events ``past``.
+    """Return the state that the live view displays, derived from a cluster snapshot and the recent events ``past``.
+
+    :mod:`gostore.viz.cluster.networkx_graph` gives the snapshot's schema.
     """
     past = past or RecentEvents(started_ms=snapshot.get("started_ms") or 0)
     sides = sides_of(snapshot)
@@ -117,14 +118,14 @@ def state_of(node: Mapping[str, Any], side: PartitionSide | None = None, *, doub
 
 
 def _is_active_member(node: Mapping[str, Any]) -> bool:
-    """Return whether this node's suspicions count: it is alive, not paused, and still a member."""
+    """Return whether a node is alive, not paused and still a member, so that its suspicions of others are displayed."""
     return bool(node.get("alive", True)) and not node.get("paused") and node.get("state", "online") not in GONE
 
 
 def _without_dead_leader(
     group: Mapping[str, Any], sides: Sequence[PartitionSide], states: Mapping[str, str]
 ) -> Mapping[str, Any]:
-    """Return the group with its leader removed if that leader is down, paused, or partitioned from a majority."""
+    """Return a Raft group's status without its leader if that is down, paused, or partitioned from a majority."""
     leader, voters = group["leader"], group["voters"]
     if leader is None:
         return group

@@ -48,10 +48,10 @@ def svg_of(
     before: Sequence[Moment] = (),
     paper: str = PAPER,
 ) -> str:
-    """Render a picture as an SVG document of about 490 x 520 pixels, or 790 wide with the statistics panel.
+    """Render the drawing data of a cluster or graph as an SVG document.
 
-    ``before`` holds earlier frames, which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the
-    background colour.
+    The document has about 490 x 520 pixels, or is 790 wide with the statistics panel. ``before`` holds earlier frames,
+    which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the background colour.
     """
     full = picture["mode"] == "cluster" and not stable
     width = RING_PX + 2 * MARGIN_PX + (SIDE_PX if full else 0)
@@ -69,7 +69,7 @@ def svg_of(
 
 
 def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
-    """Draw one frame: the ring with its nodes, and the headline or title above it."""
+    """Return the SVG elements for one state of a cluster or graph: the token ring, nodes, links and heading."""
     caption = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
     full = picture["mode"] == "cluster" and not stable
     title = picture["story"]["head"] if full else caption
@@ -90,7 +90,7 @@ def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
 def _walls(
     picture: Picture, middle: tuple[float, float], radius: float, places: Mapping[str, tuple[float, float, float]]
 ) -> list[str]:
-    """Draw the boundaries around the sides of a partition that lack a quorum, like the front end's ``drawWalls``."""
+    """Return SVG outlines around the sides of a partition that lack a quorum, like ``drawWalls`` in JavaScript."""
     if not picture.get("walls"):
         return []
     x, y, disc = next(iter(places.values()))
@@ -110,7 +110,7 @@ def _walls(
 def node_places(
     picture: Picture, middle: tuple[float, float], radius: float, *, ringed: bool
 ) -> dict[str, tuple[float, float, float]]:
-    """Return the position and size of each node's disc, as (x, y, radius) in pixels."""
+    """Return the position and size of the circle for each node in the image, as (x, y, radius) in pixels."""
     nodes = picture["nodes"]
     ringed = ringed or picture["mode"] == "cluster"
     if ringed:
@@ -128,7 +128,7 @@ def node_places(
 
 
 def arc_path(middle: tuple[float, float], inner: float, outer: float, start: float, width: float) -> str:
-    """Return the SVG path of a segment of the ring. ``start`` and ``width`` are clockwise turns from the top."""
+    """Return the SVG path of a segment of the token ring. ``start`` and ``width`` are clockwise turns from the top."""
     if width > 0.4:  # split it: near half a circle, the rounded end points do not determine the centre precisely
         half = width / 2
         return arc_path(middle, inner, outer, start, half) + arc_path(middle, inner, outer, start + half, half)
@@ -141,7 +141,7 @@ def arc_path(middle: tuple[float, float], inner: float, outer: float, start: flo
 
 
 def merge_arcs(arcs: Sequence[Sequence[float]]) -> list[tuple[float, float, int]]:
-    """Merge adjacent ring arcs that have the same first owner, and return them as (start, width, first owner)."""
+    """Merge adjacent arcs of the token ring that have the same primary node; return them as (start, width, primary)."""
     out: list[tuple[float, float, int]] = []
     for start, width, owner, *_ in arcs:
         if out and out[-1][2] == owner and abs(out[-1][0] + out[-1][1] - start) < 1e-6:
@@ -210,9 +210,10 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
 
 
 def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, aside: float) -> list[float]:
-    """Return the three control points of a quadratic curve between two discs, as the front end computes them.
+    """Return the three control points of the quadratic curve that draws an edge between two nodes' circles.
 
-    ``aside`` is how far the curve bends or, for a self-loop, the index of the loop.
+    The JavaScript front end computes the same points. ``aside`` is how far the curve bends or, for a self-loop, the
+    index of the loop.
     """
     (x1, y1), (x2, y2) = start, end
     if start == end:
@@ -364,6 +365,6 @@ def text_at(
 
 
 def picture_alt_text(picture: Picture) -> str:
-    """Return the alternative text of a picture: its title, and the nodes with their states."""
+    """Return the alt text for the image of a cluster or graph: its title, and up to 50 nodes with their states."""
     nodes = ", ".join(f"{n['label']} {n['state']}".strip() for n in picture["nodes"][:50])
     return f"{picture['title']}: {nodes}"

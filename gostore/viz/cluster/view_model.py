@@ -143,7 +143,7 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
 
 
 def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:
-    """Return the boundaries to draw around each side of a partition except the first (the majority, if any).
+    """Return the arcs to draw around each side of a network partition except the first (the majority, if any).
 
     Each is [start, width] in clockwise turns, and ends between two neighbouring nodes on the circle. It may also
     enclose nodes that are down.
@@ -314,7 +314,7 @@ def node_ids(names: Sequence[Hashable]) -> dict[Hashable, str]:
 
 
 def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
-    """Return the nodes' positions, and whether a force layout computed them."""
+    """Return the (x, y) at which to draw each node of a graph, and whether a force layout computed these positions."""
     if layout not in LAYOUTS:
         raise ValueError(f"layout = {layout!r}: allowed are {', '.join(LAYOUTS)}")
     positions = [position for name in names if (position := _given_position(graph.nodes[name])) is not None]

@@ -12,7 +12,7 @@ from gostore.core.events import Event
 
 
 class EventSource(Protocol):
-    """The part of a journal's interface that the live view uses: recent events, and a subscription to new ones."""
+    """The part of a cluster's event journal that the live view uses: recent events, and a subscription to new ones."""
 
     def recent(self, count: int, *, kinds: Iterable[str]) -> Iterable[Event]:
         """Return the last ``count`` events of these kinds, oldest first."""
@@ -37,11 +37,11 @@ class ViewSource(Protocol):
         ...
 
     def locate_sync(self, key: str) -> Mapping[str, Any]:
-        """Return a key's position on the ring as ``{"token": 16 hex digits, "owners": [name...]}``."""
+        """Return a key's token ring position and replicas as ``{"token": 16 hex digits, "owners": [name...]}``."""
         ...
 
     def locate_file_sync(self, path: str) -> Mapping[str, Any]:
-        """Return the ``token`` and ``owners`` of a file's entry, and its ``chunks``.
+        """Return the ring position (``token``) and replicas (``owners``) of a file's metadata, and its ``chunks``.
 
         Each chunk is ``{"chunk", "token", "owners", "held"}``.
         """

@@ -3,9 +3,9 @@
 Theory of operation. Events arrive in the cluster's client thread, which only counts them
 (:mod:`gostore.viz.live.event_downsampling`). Two threads of the view (:mod:`gostore.viz.live.periodic`) do the rest.
 One sends the counts to the front end, at most ten times per second. The other takes snapshots, immediately after a
-state change, and sets ``picture`` and ``ring``. These two attributes hold the whole state, so a page that is opened
-late or reloaded can start from them. While no page is visible, nothing is sent. A bounded backlog of updates is kept
-and sent later, so that the user can rewind through it.
+state change, and sets ``picture`` (the view model) and ``ring`` (the drawing data of the token ring). These two
+attributes hold the whole state, so a page that is opened late or reloaded can start from them. While no page is
+visible, nothing is sent. A bounded backlog of updates is kept and sent later, so that the user can rewind through it.
 """
 
 from __future__ import annotations
@@ -73,7 +73,10 @@ class LiveViewController:
     """Sends the current ``picture`` and ``ring`` to all pages that display the view."""
 
     def _prepare(self, source: ViewSource, update_s: float) -> None:
-        """Initialize the state and take the first snapshot. Errors from the snapshot propagate."""
+        """Initialize the live view's controller and take the first cluster snapshot.
+
+        Errors from the snapshot propagate.
+        """
         self._source = source
         # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
         # first.
@@ -105,7 +108,7 @@ class LiveViewController:
         self._director = DemoRunner(source, self._draw)
 
     def _start(self) -> None:
-        """Subscribe to the journal and start the threads that send updates."""
+        """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
         # new events wait for this lock; the ticker merges an event that is both replayed and delivered
         with self._counting:
             self._unsubscribe: Callable[[], None] = self._source.journal.subscribe(self._on_event)
@@ -123,16 +126,16 @@ class LiveViewController:
         self._snapshots.start()
 
     def _keep(self) -> None:
-        """Hook that stores the current picture in the notebook's output. It does nothing for a web page."""
+        """Hook that stores a static image of the live view in the notebook's output. It does nothing for a web page."""
 
     @property
     def live(self) -> bool:
-        """Whether the view still updates. After the cluster stops or the view is closed, the last picture stays."""
+        """Whether the live view still updates. After the cluster stops or the view is closed, the last image stays."""
         return not self._ended
 
     @property
     def seen(self) -> bool:
-        """Whether any page has recently reported that the view is on screen, in a visible tab and not paused.
+        """Whether a browser has recently reported that the live view is on screen, in a visible tab and not paused.
 
         The view also counts as visible while a cell is running, because pages cannot report then, and for a while
         before the first page has reported.
@@ -145,20 +148,26 @@ class LiveViewController:
         return any(seen and max(reported_s, self._cell_s) > since_s for seen, reported_s in self._visibility.values())
 
     def show_key(self, key: str) -> None:
-        """Mark a key's token on the ring and highlight its replicas. Errors from the cluster propagate."""
+        """Mark a key's position on the live view's token ring and highlight its replicas.
+
+        Errors from the cluster propagate.
+        """
         self._track_location(lambda: key_mark(key, self._source.locate_sync(key)))
 
     def show_file(self, path: str) -> None:
-        """Mark a file's entry and chunks on the ring and highlight the replicas. Errors from the cluster propagate."""
+        """Mark where a file is stored on the live view's token ring, and highlight its replicas.
+
+        Errors from the cluster propagate.
+        """
         self._track_location(lambda: file_mark(path, self._source.locate_file_sync(path)))
 
     def show_nothing(self) -> None:
-        """Remove the marker that :meth:`show_key` or :meth:`show_file` set."""
+        """Remove the marker of a key or file from the live view's token ring."""
         self._locator = None
         self._set_mark(None)
 
     def close(self) -> None:
-        """Cancel the event subscription and stop the view's threads. Calling it again has no effect."""
+        """Cancel the event subscription and stop the live view's threads. Calling it again has no effect."""
         if hasattr(self, "_ticks"):
             self._director.close()
             self._end()
@@ -204,7 +213,7 @@ class LiveViewController:
                 self._missed.append(message)
 
     def _take_snapshot(self) -> dict[str, Any]:
-        """Take a snapshot and add each node's process state (stopped, killed, ...), which only the testbed knows."""
+        """Return a cluster snapshot with each node's process state (stopped, killed, ...) from the testbed."""
         snapshot = self._source.snapshot_sync()
         life_of = getattr(self._source, "life_of", None)
         if life_of is None:
@@ -277,7 +286,10 @@ class LiveViewController:
         return picture, ring_of(graph)
 
     def _draw(self) -> None:
-        """Rebuild the view model and the token ring's drawing data. A lock keeps old data from replacing new."""
+        """Rebuild the live view's drawing data for the nodes and the token ring.
+
+        A lock keeps old data from replacing new.
+        """
         with self._drawing:
             picture, ring = self._drawn()
             if ring != self.ring:
@@ -309,7 +321,7 @@ class LiveViewController:
             self._snapshots.nudge()
 
     def receive(self, content: Any) -> None:
-        """Handle a message from the front end: a visibility report, a lookup, a demo command or a fault action."""
+        """Handle a message from the live view's page: a visibility report, a lookup, a demo command or a fault."""
         match content:
             case {"type": "sight"}:
                 self._set_visibility(str(content.get("view"))[:64], content.get("seen") is True)
@@ -321,7 +333,10 @@ class LiveViewController:
                 self._act(str(content.get("what")), str(content.get("node")))
 
     def _act(self, what: str, node: str) -> None:
-        """Apply the fault action that the user clicked. A real cluster needs a thread, as a restart takes seconds."""
+        """Inject or undo the fault that the user clicked in the live view.
+
+        A real cluster needs a thread, as a restart takes seconds.
+        """
         faults = getattr(self._source, "faults", None)
         if faults is None or what not in ACTIONS:
             return
@@ -375,6 +390,6 @@ class LiveViewController:
 
 
 def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:
-    """Return the parts of a snapshot that change when data moves: the ring, repair, and each node's chunk count."""
+    """Return the parts of a cluster snapshot that change when data moves: token ring, repair status, chunk counts."""
     nodes = [[node["name"], node.get("alive"), node.get("chunks")] for node in snapshot["nodes"]]
     return [snapshot.get("arcs"), snapshot.get("repair"), nodes]

@@ -34,7 +34,7 @@ _WATCHING: Final = ("admin", "journal")
 
 
 class Sampler:
-    """Accumulates message counts, ticker lines and state changes between two updates of the live view."""
+    """Accumulates message counts, event descriptions and state changes between two updates of the live view."""
 
     def __init__(self, ticker: Ticker | None = None) -> None:
         self.ticker = ticker or Ticker()
@@ -44,7 +44,7 @@ class Sampler:
         self._states: list[Event] = []
 
     def add(self, event: Event) -> None:
-        """Record one event, in constant time and bounded memory."""
+        """Record one cluster event for the live view's next update, in constant time and bounded memory."""
         data = event.data
         at_s = (stamp_wall_ms(event.stamp) - (self.ticker.started_ms or 0)) / 1000
         # Events of different nodes arrive in batches, out of order, so the time only ever moves forward.
@@ -123,7 +123,10 @@ class Gauges:
         self._counts: dict[tuple[str, int, str], int] = {}
 
     def add(self, snapshot: Mapping[str, Any]) -> None:
-        """Add the data points for a snapshot. A snapshot that is not newer than the previous one is ignored."""
+        """Extend the live view's rate charts with the counters of a cluster snapshot.
+
+        A snapshot that is not newer than the previous one is ignored.
+        """
         time_s = float(snapshot.get("time_s", 0.0))
         if self._time_s is not None and time_s <= self._time_s:
             return
@@ -144,7 +147,10 @@ class Gauges:
         self._time_s, self._counts = time_s, counts
 
     def _missing(self, snapshot: Mapping[str, Any]) -> int:
-        """Estimate the missing chunk copies: repair's count or, before repair has run, the copies on dead nodes."""
+        """Estimate how many replicas of file chunks are missing, for the live view's chart.
+
+        This is the count that replica repair reports or, before repair has run, the number of replicas on dead nodes.
+        """
         repair = snapshot.get("repair") or {}
         reported = int(repair.get("missing", 0))
         down = [node for node in snapshot["nodes"] if not node.get("alive", True) and node.get("life") != "stopped"]
@@ -164,7 +170,10 @@ class Gauges:
         return max(reported, min(self._copies - held, lost), 0)
 
     def shown(self) -> list[dict[str, Any]]:
-        """Return ``{"id", "label", "text", "points"}`` for each gauge. ``text`` is the newest point, formatted."""
+        """Return ``{"id", "label", "text", "points"}`` for each live view gauge (a chart of the last minute).
+
+        ``text`` is the newest point, formatted.
+        """
         return [
             {"id": name, "label": label, "text": format_number(points[-1] if points else 0.0), "points": list(points)}
             for (name, (label, _)), points in zip(GAUGES.items(), self.points.values(), strict=True)
@@ -186,7 +195,7 @@ def _counts(snapshot: Mapping[str, Any]) -> dict[tuple[str, int, str], int]:
 
 
 def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any]:
-    """Return the snapshot updated with the state changes in ``events``, or the same object if nothing changed.
+    """Return the cluster snapshot updated with the state changes in ``events``, or the same object if nothing changed.
 
     This lets the view react immediately; the next snapshot then confirms the change.
     """
@@ -222,5 +231,5 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
 
 
 def with_traffic(picture: Picture, gauges: Gauges, ticker: Ticker) -> Picture:
-    """Return a copy of the view model with the gauges and the event ticker's lines (newest first) added."""
+    """Return a copy of the live view's drawing data with its rate charts and event list (newest first) added."""
     return {**picture, "gauges": gauges.shown(), "ticker": ticker.lines()[::-1]}

@@ -47,7 +47,7 @@ SHOWN: Final = tuple(kind for kind in KINDS if kind not in SILENT)
 
 @dataclass
 class Line:
-    """One line of the event ticker. Later events may be merged into it while it is shown; its ``id`` stays the same."""
+    """One line of the live view's event list. Later events may be merged into it; its ``id`` stays the same."""
 
     id: int
     key: tuple[Any, ...]
@@ -61,7 +61,10 @@ class Line:
 
 
 class Ticker:
-    """Turns events into the lines of the event ticker, merging similar ones. It keeps the newest ``lines_max``."""
+    """Turns events into the lines of the live view's event list, merging similar ones.
+
+    It keeps the newest ``lines_max``.
+    """
 
     def __init__(self, lines_max: int = LINES_MAX) -> None:
         self.started_ms: int | None = None
@@ -98,17 +101,20 @@ class Ticker:
 
     @property
     def changed(self) -> bool:
-        """Whether any line was added or changed since the last :meth:`take`."""
+        """Whether any line of the live view's event list was added or changed since the last :meth:`take`."""
         return bool(self._changed)
 
     def take(self) -> list[dict[str, Any]]:
-        """Return the lines that were added or changed since the last call, oldest first."""
+        """Return the lines of the live view's event list added or changed since the last call, oldest first."""
         changed = [self._shown(line) for line in self._changed.values()]
         self._changed.clear()
         return changed
 
     def lines(self) -> list[dict[str, Any]]:
-        """Return all lines, sorted by timestamp, because events from different nodes arrive out of order."""
+        """Return the lines of the live view's event list, sorted by timestamp.
+
+        Events from different nodes arrive out of order.
+        """
         return [self._shown(line) for line in sorted(self._lines, key=lambda line: (line.stamp_ms, line.id))]
 
     def _shown(self, line: Line) -> dict[str, Any]:
@@ -126,7 +132,7 @@ class Ticker:
 
 
 def describe(line: Line) -> str:
-    """Return the text of a ticker line."""
+    """Return the text of one line in the live view's event list, which may stand for several similar events."""
     event, words = line.event, _WORDS.get(line.event.kind)
     if words is None:
         text = f"{event.node} {describe_diagram_event(event)}"
@@ -136,7 +142,7 @@ def describe(line: Line) -> str:
 
 
 def mark_of(event: Event) -> str:
-    """Return a short label for the time bar if the event is worth rewinding to, otherwise an empty string."""
+    """Return a short label for the live view's rewind slider if the event is worth rewinding to, otherwise ""."""
     data = event.data
     match event.kind:
         case "fault":
@@ -175,7 +181,7 @@ _NEWS: Final[dict[str, tuple[str, ...]]] = {
 
 
 def _key(event: Event) -> tuple[tuple[Any, ...], float]:
-    """Return the key under which an event is merged into a ticker line, and the merge window in seconds."""
+    """Return the key under which similar events share a line of the live view's event list, and for how long."""
     if event.kind in _NEWS:
         return (event.kind, *(event.data[name] for name in _NEWS[event.kind])), MERGE_MEMBER_S
     if event.kind in _FREQUENT:

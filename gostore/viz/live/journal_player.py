@@ -1,4 +1,4 @@
-"""Plays back the journal of a simulated or saved run in the live view, with the same time bar.
+"""Plays back the journal (event log) of a simulated or saved run in the live view, with a slider to move through time.
 
 ``journal.play()`` creates the player. The playback is a list of timed frames: a picture whenever the state of a node or
 of the network changes, and the messages in between. States are derived from the events alone, so if a journal begins in
@@ -35,10 +35,10 @@ OUTSIDERS: Final = ("testbed", "client")
 
 
 def build_playback(events: Iterable[Event]) -> dict[str, Any]:
-    """Convert events to the playback data ``{"frames", "lines"}``, where ``lines`` are those of the event ticker.
+    """Convert a run's events to the live view's playback data ``{"frames", "lines"}``.
 
-    The frames are in order of time; each is ``{"t", "picture"}`` or ``{"t", "pulses"}``. Raises :class:`BadRequest` if
-    there are no events of nodes.
+    ``lines`` holds the descriptions for the view's event list. The frames are in order of time; each is
+    ``{"t", "picture"}`` or ``{"t", "pulses"}``. Raises :class:`BadRequest` if there are no events of nodes.
     """
     ordered = sorted(events, key=lambda event: (event.stamp, event.node, event.seq))
     names = _names(ordered)
@@ -81,7 +81,10 @@ def build_playback(events: Iterable[Event]) -> dict[str, Any]:
 
 
 class Recording(PictureView):
-    """A widget that plays back a journal from its start. Raises :class:`BadRequest` for an empty journal."""
+    """A widget that plays back a run's event journal from its start.
+
+    Raises :class:`BadRequest` for an empty journal.
+    """
 
     film = traitlets.Dict().tag(sync=True)
 
@@ -134,7 +137,7 @@ def _initial_snapshot(names: list[str], events: list[Event], started_ms: int) ->
 
 
 def _apply_event(snapshot: dict[str, Any], event: Event) -> dict[str, Any]:
-    """Return the snapshot that results from applying one event."""
+    """Return a new cluster snapshot with the node states and link faults updated for one event of a played-back run."""
     nodes = {node["name"]: dict(node) for node in snapshot["nodes"]}
     links = snapshot["links"]
     node = nodes.get(event.node)
@@ -150,7 +153,7 @@ def _apply_event(snapshot: dict[str, Any], event: Event) -> dict[str, Any]:
 def _apply_fault(
     word: str, arguments: Mapping[str, Any], nodes: dict[str, dict[str, Any]], links: list[dict[str, Any]]
 ) -> list[dict[str, Any]]:
-    """Apply a fault to its node's entry in ``nodes``, and return the links that are blocked afterwards."""
+    """Update the cluster snapshot's ``nodes`` for a recorded fault, and return the links blocked afterwards."""
     node = nodes.get(str(arguments.get("node", "")))
     if node is not None:
         match word:

@@ -1,4 +1,4 @@
-"""Pure functions that turn the result of locating a key or a file into a marker on the live view's ring."""
+"""Pure functions that turn the location of a key or a file into a marker on the live view's token ring."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
 
 
 def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
-    """Return the ring marker for a located file: the nodes that hold its content, and a tick for each chunk.
+    """Return the marker of a file on the live view's token ring: the nodes that hold it, and a tick for each chunk.
 
-    An empty file is marked at the position of its header.
+    An empty file is marked at the position of its metadata.
     """
     chunks = list(found.get("chunks", ()))
     if not chunks:
@@ -43,7 +43,7 @@ def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
 
 
 def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
-    """Prepare a marker for the front end: add its caption as ``words``, and omit the owners that are down."""
+    """Return a key's or file's token ring marker for display: with a caption (``words``), minus dead replicas."""
     if mark is None:
         return None
     name = mark["name"] if len(mark["name"]) <= NAME_SIZE_MAX else f"{mark['name'][: NAME_SIZE_MAX - 1]}…"

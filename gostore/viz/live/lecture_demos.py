@@ -2,9 +2,9 @@
 fault.
 
 Theory of operation. A scene runs in its own thread and uses the cluster like any client. It publishes its state as a
-small dictionary in the picture (``scene``). The front end displays the question, collects the audience's choice, pauses
-the time bar at the decisive moment, and sends a message to continue. The correct answer is not hard-coded: it is
-derived from the cluster's actual behaviour, such as which files could be read.
+small dictionary in the live view's drawing data (``scene``). The front end displays the question, collects the
+audience's choice, pauses the time bar at the decisive moment, and sends a message to continue. The correct answer is
+not hard-coded: it is derived from the cluster's actual behaviour, such as which files could be read.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class DemoContext:
         self.master = ""
 
     def prepare(self) -> None:
-        """Restore all nodes and links, write the test files, and wait until the cluster has settled."""
+        """Prepare a lecture demo: restore all nodes and links, write its test files, and let the cluster settle."""
         repair(self.cluster)
         self.cluster.wait_settled_sync()
         for path in self.files:
@@ -125,7 +125,10 @@ class DemoContext:
 
     @contextlib.contextmanager
     def stop_at(self, words: str, *victims: str) -> Iterator[None]:
-        """Wrap a fault injection: pause the view once a node in ``victims`` is suspected, until the user continues."""
+        """Wrap a lecture demo's fault injection, and pause the live view once one of ``victims`` is suspected.
+
+        The pause lasts until the user continues.
+        """
         since = self.cluster.events.position
         yield
         with contextlib.suppress(Timeout):
@@ -139,7 +142,7 @@ class DemoContext:
         self._show(step="act", text="", t=None)
 
     def readable(self, timeout_s: float) -> int:
-        """Return how many of the test files can be read within ``timeout_s`` seconds."""
+        """Return how many of the files that the lecture demo wrote can be read within ``timeout_s`` seconds."""
 
         async def can_read(path: str) -> bool:
             with contextlib.suppress(*FAILS):
@@ -154,7 +157,7 @@ class DemoContext:
         return int(self.cluster.run(all_at_once()))
 
     def spread(self) -> float:
-        """Return the ratio of the largest to the smallest share of the ring that a node owns."""
+        """Return the token ring's imbalance: the largest share that a node has as primary, divided by the smallest."""
         shares: dict[str, float] = dict.fromkeys(self.names, 0.0)
         for start, end, owners in self.cluster.snapshot_sync()["arcs"]:
             shares[owners[0]] = shares.get(owners[0], 0.0) + width_of(start, end)
@@ -333,7 +336,10 @@ class DemoRunner:
 
     @staticmethod
     def titles(cluster: Any) -> list[str]:
-        """Return the titles of the demos that a cluster can run. Demos need real nodes that this process controls."""
+        """Return the titles of the lecture demos that a cluster can run.
+
+        Demos need real nodes that this process controls.
+        """
         world = getattr(cluster, "world", "")
         if world not in ("processes", "classroom") or not hasattr(cluster, "fs"):
             return []
@@ -341,7 +347,7 @@ class DemoRunner:
         return [scene.title for scene in fitting if len(own_nodes(cluster)) >= scene.nodes_min]
 
     def start(self, title: str) -> None:
-        """Start the demo with this title from the beginning, closing any demo that is running."""
+        """Start the lecture demo with this title from the beginning, closing any demo that is running."""
         scene = next((scene for scene in SCENES if scene.title == title), None)
         if scene is None or title not in self.titles(self._cluster):
             return
@@ -359,7 +365,7 @@ class DemoRunner:
         self._thread.start()
 
     def choose(self, number: Any) -> None:
-        """Record the index of the answer that the audience chose, and let the demo continue."""
+        """Record the index of the answer that the audience chose, and let the lecture demo continue."""
         choices = self.shown["choices"] if self.shown and self.shown["step"] == "ask" else ()
         if type(number) is int and 0 <= number < len(choices):
             self._show(chosen=number)
@@ -369,7 +375,7 @@ class DemoRunner:
         self._go.set()
 
     def close(self) -> None:
-        """Close the running demo. Its thread then restores the cluster."""
+        """Close the running lecture demo. Its thread then undoes the demo's changes to the cluster."""
         self._ended.set()
         self._go.set()
         if self.shown is not None:

@@ -57,7 +57,7 @@ class PeriodicThread:
         self._wake.set()
 
     def nudge(self) -> None:
-        """Call ``work`` now rather than at the end of the interval."""
+        """Run the periodic function early, without waiting for the end of its interval."""
         self._nudged = True
         self._wake.set()
 
@@ -100,16 +100,16 @@ class PeriodicLoopTask(PeriodicThread):
         self._schedule(self._interval_s)
 
     def nudge(self) -> None:
-        """Call ``work`` as soon as the minimum pause ``rest_s`` since the last call has passed."""
+        """Run the periodic function early, as soon as the minimum pause ``rest_s`` since its last call has passed."""
         self._schedule(self._rest_s)
 
     def stop(self) -> None:
-        """Cancel all further calls. Calling it again has no effect."""
+        """Cancel all further calls of the periodic function. Calling it again has no effect."""
         self._stopped.set()
         self._schedule(0.0)
 
     def _schedule(self, after_s: float) -> None:
-        """Schedule the next call for ``after_s`` seconds after the previous one, replacing any scheduled call."""
+        """Schedule the periodic function for ``after_s`` seconds after its previous call, replacing a pending call."""
         if self._next is not None:
             self._next.cancel()
             self._next = None

@@ -82,7 +82,7 @@ class _PageController(LiveViewController):
         self._start()
 
     def __setattr__(self, name: str, value: Any) -> None:
-        """Set an attribute and, like a widget, notify the pages if it is one of the synchronized traits."""
+        """Set an attribute and, if it holds the live view's drawing data, send the new value to the open browsers."""
         super().__setattr__(name, value)
         if name in TRAITS:
             self.send_state([name])
@@ -133,7 +133,7 @@ class LiveViewServer:
         await asyncio.to_thread(self._view.close)
 
     def _publish(self, what: dict[str, Any]) -> None:
-        """Queue an update for all connected browsers. It is called from the view's threads."""
+        """Queue a live view update for all connected browsers. It is called from the view's threads."""
         if self._readers and not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._broadcast, json.dumps(what))
 

@@ -1,6 +1,6 @@
 """The notebook widgets: the live view of a cluster (``cluster.view()``), and a view of any networkx graph.
 
-:mod:`gostore.viz.live.controller` keeps the picture up to date; this module connects it to a notebook. ipykernel's
+:mod:`gostore.viz.live.controller` keeps the drawing data up to date; this module connects it to a notebook. ipykernel's
 iopub socket may be used from any thread, so the view keeps updating while a cell blocks the kernel's main thread. The
 traits hold the whole state, so a page that is opened late or reloaded can start from them.
 
@@ -44,11 +44,11 @@ class PictureView(FallbackWidget):
     ring = traitlets.Dict().tag(sync=True)
 
     def svg(self) -> str:
-        """Return the current picture as an SVG document."""
+        """Return the cluster or graph that the widget currently shows as an SVG document."""
         return svg_of(self.picture, self.ring)
 
     def save(self, path: str | Path) -> Path:
-        """Write the current picture to a ``.pdf``, ``.svg`` or ``.png`` file.
+        """Write the widget's current image to a ``.pdf``, ``.svg`` or ``.png`` file.
 
         Raises ``ValueError`` for another file type, and ``OSError``.
         """
@@ -90,12 +90,12 @@ class ClusterView(PictureView, LiveViewController):
         return f"<ClusterView of {plural(len(self._snapshot['nodes']), 'node')}>"
 
     def graph(self) -> nx.DiGraph:
-        """Return the networkx graph that the current picture shows."""
+        """Return the cluster state that the live view currently shows, as a networkx graph."""
         with self._drawing:
             return graph_of(copy.deepcopy(self._snapshot))
 
     def send_state(self, key: Any = None) -> None:
-        """Send changes to the open pages. If no page is visible, they are sent when one becomes visible again."""
+        """Send the widget's changed attributes to the browser, or postpone this until a page with it is visible."""
         if key is None or self.seen:
             super().send_state(key)
 
@@ -107,7 +107,7 @@ class ClusterView(PictureView, LiveViewController):
         return svg_of(self.picture, self.ring, before=self._moments.before())
 
     def close(self) -> None:
-        """Stop updating the live view. The last picture stays on the page."""
+        """Stop updating the live view. The last image stays on the page."""
         LiveViewController.close(self)
         super().close()
 

@@ -35,7 +35,10 @@ class Band:
 def bands_of(
     causality: Causality, faults: Sequence[Event], rows: Sequence[Event], nodes: Sequence[str]
 ) -> tuple[Band, ...]:
-    """Return the fault and lock bands of a diagram, clipped to the range of its ``rows``."""
+    """Return the shaded intervals of a space-time diagram, in which a node has a fault or its client holds a lock.
+
+    The intervals are clipped to the range of the diagram's ``rows``.
+    """
     if not rows:
         return ()
     started = [event for event in causality.events if event.kind == "node_started"]
@@ -44,7 +47,7 @@ def bands_of(
     sorted_by_time = times == sorted(times)
 
     def key(event: Event) -> tuple[float, int]:
-        """Return the sort key by which the diagram's rows are ordered."""
+        """Return the key that sorts an event like the space-time diagram's rows: by time if possible, then causally."""
         return (event.time_s if sorted_by_time else 0.0, causality.position(event))
 
     keys = [key(event) for event in rows]
@@ -62,7 +65,7 @@ Place = tuple[float, int]
 def _critical_sections(
     asked: Sequence[Event], key: Callable[[Event], Place], rows: Sequence[Place], nodes: Sequence[str]
 ) -> Iterator[Band]:
-    """Yield a band for each critical section, from the grant to the release request, and one for each overlap."""
+    """Yield a shaded diagram interval for each critical section (lock grant to release request) and each overlap."""
     wanted: dict[tuple[str, Any], str] = {}
     since: dict[tuple[str, str], Place] = {}
     held: list[tuple[str, str, Place, Place]] = []
@@ -93,7 +96,10 @@ def _critical_sections(
 
 
 class _Bands:
-    """Builds the fault bands by replaying all faults in order, as one that began before the first row may last."""
+    """Builds the shaded intervals that show faults in a space-time diagram.
+
+    It replays all faults in order, because a fault that began before the first row may still be active.
+    """
 
     def __init__(self, keys: list[tuple[float, int]], nodes: Sequence[str]) -> None:
         self.closed: list[Band] = []

@@ -73,7 +73,11 @@ def select_explanation(causality: Causality, facts: Sequence[Event], most: int) 
 
 
 def _request_effects(causality: Causality, request: Event, most: int) -> list[Event]:
-    """Return the effects of a request. If it sent nothing at once, include those of the node's next timer."""
+    """Return the events that a client request caused.
+
+    If they include no send or reply, add the node's next timer callback that sends a message, and its effects. If it
+    sent nothing at once, include those of the node's next timer.
+    """
     effects = consequences(causality, request, most)
     if any(event.kind in ("send", "reply") for event in effects):
         return effects
@@ -110,7 +114,10 @@ def _message_path(causality: Causality, first: Event, last: Event) -> list[Event
 
 
 def _lost_between(causality: Causality, facts: Sequence[Event], selected: Sequence[Event]) -> list[Event]:
-    """Return the sends and drops of messages lost among the nodes of ``selected`` in the time span of ``facts``."""
+    """Return the send and drop events of the messages lost between the nodes of the events ``selected``.
+
+    Only losses between the first and the last of ``facts``, the events that violate a property, count.
+    """
     nodes = {event.node for event in selected}
     begin, end = facts[0].time_s, facts[-1].time_s
     pairs = []
@@ -160,7 +167,7 @@ class NovelSteps:
 
 
 def steps_of(events: Sequence[Event]) -> Iterator[list[Event]]:
-    """Split the events of one node into steps, one for each callback."""
+    """Yield the events of one node in lists, one for each callback: the trigger and the node's reaction."""
     current: list[Event] = []
     for event in events:
         if current and (event.kind in REACTIONS or event.time_s - current[-1].time_s > PAUSE_S):
@@ -172,7 +179,7 @@ def steps_of(events: Sequence[Event]) -> Iterator[list[Event]]:
 
 
 def _message_key(causality: Causality, event: Event) -> object:
-    """Return a key for recognizing a repeated protocol message, or None for an event that always counts as novel."""
+    """Return a key shared by the events of a repeated protocol message, or None for an event without content."""
     message = causality.cause(event) if event.kind in ("recv", "drop") else event
     if message is None or message.kind != "send" or "content" not in message.data:
         return None

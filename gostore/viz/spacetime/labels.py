@@ -28,7 +28,10 @@ def grants_lock(event: Event) -> bool:
 
 
 def describe_diagram_event(event: Event, send: Event | None = None) -> str:
-    """Describe an event in a few words, without its node. For a receive, ``send`` is the matching send."""
+    """Describe an event in a few words for a space-time diagram, without its node.
+
+    For a receive, ``send`` is the matching send.
+    """
     data = event.data
     if event.kind == "send":
         return f"{label_of(event) or _frame(data)} → {data.get('to') or 'an address'}"
@@ -41,7 +44,10 @@ def describe_diagram_event(event: Event, send: Event | None = None) -> str:
 
 
 def label_of(event: Event) -> str:
-    """Return the label for a message's arrow: a protocol message's content, or "" for the store's own messages."""
+    """Return the label of a message's arrow in a space-time diagram.
+
+    The label is the content of a user protocol's message, and "" for the messages of GoStore's own services.
+    """
     if event.data.get("service") != PROTOCOL:
         return ""
     return text_of_content(event.data.get("content", b"")) or str(event.data["function"])
@@ -58,7 +64,10 @@ def _list(values: Sequence[Any]) -> str:
 
 
 def describe_reply_event(data: Mapping[str, Any]) -> str:
-    """Describe a ``reply`` event, given its data. An example is "may enter"."""
+    """Describe a node's reply to a client, given its event's data: "answers read: 3", or "may enter" for a lock.
+
+    An example is "may enter".
+    """
     value = str(data["value"])
     if not data["ok"]:
         return f"refuses {data['name']}: {value}"

@@ -4,9 +4,9 @@
     space_time(journal, since_s=4, until_s=5)    a window of time
 
 The result displays itself in a notebook. ``svg()`` renders it as an image, and ``text()`` for a terminal. Every event
-has its own row, in causal stamp order, so nothing overlaps and arrows always point down. Times are shown at the left.
-Faults that the testbed injects have no cause and no node. They are shown if they fall within the diagram's time range,
-and as a band on the affected nodes for as long as they last.
+has its own row, in an order consistent with happened-before, so nothing overlaps and arrows always point down. Times
+are shown at the left. Faults that the testbed injects have no cause and no node. They are shown if they fall within the
+diagram's time range, and as a band on the affected nodes for as long as they last.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class SpaceTime:
         return save(svg_of(self, follows_reader=False), path)
 
     def text(self) -> str:
-        """Return the diagram as plain text; see :func:`gostore.viz.spacetime.text.text_diagram`."""
+        """Return the space-time diagram as plain text; see :func:`gostore.viz.spacetime.text.text_diagram`."""
         from gostore.viz.spacetime.text import text_diagram
 
         return text_diagram(self)
@@ -223,7 +223,10 @@ def _injected_faults(causality: Causality) -> list[Event]:
 
 
 def _nodes(events: Sequence[Event], faults: Sequence[Event]) -> tuple[str, ...]:
-    """Choose the nodes to draw: the most recently active ones, then those that a fault names."""
+    """Return the nodes that get a line in a space-time diagram, at most ``NODES_MAX``, sorted by name.
+
+    The most recently active nodes are preferred, then those that a fault names.
+    """
     active = [event.node for event in reversed(events) if event.node != TESTBED]
     named = [node for fault in reversed(faults) if (node := fault.data["arguments"].get("node")) is not None]
     return tuple(sorted(list(dict.fromkeys([*active, *named]))[:NODES_MAX], key=natural_sort_key))
@@ -264,7 +267,7 @@ def _rows(causality: Causality, events: Sequence[Event]) -> tuple[DiagramRow, ..
 
 
 def _last_of_step(rows: Sequence[DiagramRow], first: Event) -> int | None:
-    """Return the index of the last row of the step that begins with the event ``first``, or None."""
+    """Return the index of the last diagram row of the node's callback that begins with the event ``first``, or None."""
     last = None
     for index, row in enumerate(rows):
         event = row.event
@@ -274,7 +277,10 @@ def _last_of_step(rows: Sequence[DiagramRow], first: Event) -> int | None:
 
 
 def _pasts(causality: Causality, rows: Sequence[DiagramRow]) -> tuple[tuple[int, ...], ...]:
-    """Return, for each row, the rows in its causal past. One pass propagates bit sets along the causal edges."""
+    """Return, for each row (event) of a space-time diagram, the rows in its causal past.
+
+    One pass propagates bit sets along the causal edges.
+    """
     row_of = {causality.position(row.event): index for index, row in enumerate(rows)}
     if not row_of:
         return ()

@@ -1,4 +1,4 @@
-"""A simplified diagram of a stale read, for the replication lessons.
+"""A simplified diagram of a stale read, for teaching replication.
 
 In about ten lines, it shows two clients, the nodes that they contacted, their requests and replies, the partition as a
 wall between the nodes, and the membership change that one side missed. A second panel can show how another replication
@@ -48,7 +48,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """The diagram of one run: a write, a later read, and the verdict on that read.
+    """The part of a stale-read diagram that shows one run: a write, a later read, and the verdict on that read.
 
     ``wall`` holds the start and end times of the partition between the two nodes.
     """
@@ -63,15 +63,16 @@ class Panel:
 
 @dataclass(frozen=True, slots=True)
 class Mistake:
-    """A row of panels, each built by :func:`mistake`, that compares how runs handled a read during a partition.
+    """A stale-read diagram that compares how runs handled a read during a partition, with one panel per run.
 
-    It displays itself in a notebook; ``text()`` gives the same content as plain text.
+    :func:`mistake` builds each panel. It displays itself in a notebook; ``text()`` gives the same content as plain
+    text.
     """
 
     panels: tuple[Panel, ...]
 
     def svg(self) -> str:
-        """Return the diagram as a self-contained SVG document."""
+        """Return the stale-read diagram as a self-contained SVG document."""
         height = TOP_PX + ROW_PX * max(len(panel.lines) for panel in self.panels) + 64
         width = PANEL_PX * len(self.panels)
         parts = [
@@ -92,7 +93,7 @@ class Mistake:
         return save(self.svg(), path)
 
     def text(self) -> str:
-        """Return the diagram's content as plain text."""
+        """Return the stale-read diagram's content as plain text."""
         out = []
         for panel in self.panels:
             out.append(f"{panel.title}")
@@ -205,7 +206,7 @@ def _separates(arguments: Mapping[str, Any], near: str, far: str) -> bool:
 
 
 def _missed(events: Iterable[Event], near: str, far: str, write: Operation) -> list[Line]:
-    """Return a note for the membership change in which the writer's side declared the reader's node offline."""
+    """Return the diagram note that the writer's node had declared the reader's node offline, as 0 or 1 rows."""
     for event in events:
         out = event.kind == "member" and event.node == far and event.data["member"] == near
         if out and event.data["state"].lower() == "offline" and event.time_s <= (write.invoked_s or 0.0):

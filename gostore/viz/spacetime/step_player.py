@@ -49,7 +49,10 @@ class Steps(FallbackWidget):
     """The index of the step that is shown initially."""
 
     def __init__(self, journal: Journal, *, title: str = "", about: Sequence[Event] = ()) -> None:
-        """Build the player for a journal. If ``about`` is given, show only the steps that led to those events."""
+        """Build the widget that steps through the callbacks in a run's event journal.
+
+        If ``about`` is given, show only the steps that led to those events.
+        """
         causality = journal.causality()
         changes = journal.attributes
         if about and len(changes) >= CALLBACKS_MAX and max(event.time_s for event in about) > changes[-1].time_s:
@@ -79,10 +82,10 @@ class Steps(FallbackWidget):
 
 
 def frames_of(causality: Causality, changes: list[AttributeChange]) -> Iterator[dict[str, Any]]:
-    """Yield a frame ``{"time_s", "node", "from", "text", "words", "kind", "nodes"}`` per step, in order of time.
+    """Yield the step player's display data for each callback or injected fault of a run, in order of time.
 
-    ``from`` and ``text`` describe the incoming message. ``nodes`` maps node names to their changed state and
-    attributes.
+    Each item is ``{"time_s", "node", "from", "text", "words", "kind", "nodes"}``. ``from`` and ``text`` describe the
+    incoming message. ``nodes`` maps node names to their changed state and attributes.
     """
     steps = _steps(causality)
     by_last_event = {(step[-1].node, step[-1].seq, step[-1].time_s): step for step in steps}
@@ -101,7 +104,10 @@ def frames_of(causality: Causality, changes: list[AttributeChange]) -> Iterator[
 
 
 def _select_frames(frames: Iterable[dict[str, Any]], moments: set[tuple[str, float]]) -> Iterator[dict[str, Any]]:
-    """Yield only the frames at these (node, time) pairs, merging the changes of skipped frames into the next one."""
+    """Yield the display data of only the callbacks at these (node, time) pairs.
+
+    The attribute changes of skipped callbacks are merged into the next one that is yielded.
+    """
     pending: dict[str, dict[str, Any]] = {}
     for frame in frames:
         for name, change in frame["nodes"].items():
@@ -114,7 +120,7 @@ def _select_frames(frames: Iterable[dict[str, Any]], moments: set[tuple[str, flo
 
 
 def _steps(causality: Causality) -> list[list[Event]]:
-    """Group all events into steps, in order of time. Each injected fault is a separate step."""
+    """Return a run's events in lists, one for each callback of a node or injected fault, in order of time."""
     nodes: dict[str, list[Event]] = {}
     for event in sorted(causality.events, key=lambda event: event.time_s):
         nodes.setdefault(event.node, []).append(event)
@@ -174,7 +180,7 @@ def _changed_attributes(change: AttributeChange | None) -> list[list[str]]:
 
 
 def _sentence(step: list[Event], send: Event | None) -> str:
-    """Describe a step in one sentence, such as ``n3 gets "may I? 1" from n2, sends "ok" to n2``."""
+    """Describe one callback of a node in a sentence, such as ``n3 gets "may I? 1" from n2, sends "ok" to n2``."""
     first = step[0]
     if first.node == TESTBED:
         return describe_diagram_event(first)

@@ -147,7 +147,7 @@ def _legend_items(diagram: SpaceTime) -> list[tuple[str, str]]:
 
 
 def _stubs(diagram: SpaceTime) -> dict[int, None]:
-    """Return the rows of the sends and receives whose other end is not in the diagram."""
+    """Return the rows of a space-time diagram that show a send or receive whose other end is not in the diagram."""
     arrived = {row.source for row in diagram.rows}
     dropped = {row.event.cause for row in diagram.rows if row.event.kind == "drop"}
     return {
@@ -225,7 +225,7 @@ def _lifelines(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 
 def _gaps(layout: Layout) -> list[str]:
-    """Draw gaps in the node lines, where the node names are repeated."""
+    """Return SVG rectangles that interrupt the node lines of a space-time diagram where the node names are repeated."""
     tall = 56 if layout.slanted else 20
     size = f'width="{BAND_PX}" height="{tall}"'
     return [
@@ -236,7 +236,7 @@ def _gaps(layout: Layout) -> list[str]:
 
 
 def _node_names(layout: Layout) -> list[str]:
-    """Draw the node names at the top, and again at intervals for scrolling. Arrows pass behind them."""
+    """Draw the node names at the top of a space-time diagram, and again at intervals. Arrows pass behind them."""
     out = []
     for y in layout.names:
         for node, x in layout.columns.items():
@@ -252,7 +252,7 @@ def _node_names(layout: Layout) -> list[str]:
 
 
 def _too_late(diagram: SpaceTime, layout: Layout) -> list[str]:
-    """Draw a line across all nodes below the turning point, the step that made the violation unavoidable."""
+    """Draw a line across a space-time diagram, below the step that made the property violation unavoidable."""
     if diagram.too_late is None:
         return []
     row = FOCUS_PX if _is_marked(diagram, diagram.too_late) else ROW_PX
@@ -311,12 +311,15 @@ def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 
 def _of_row(index: int, shapes: str) -> str:
-    """Group the shapes of one event and tag them with its row, for the script that highlights causal pasts."""
+    """Wrap an event's shapes in a group tagged with its diagram row, for the script that highlights causal pasts."""
     return f'<g data-row="{index}">{shapes}</g>'
 
 
 class _ArrowLabels:
-    """Places message labels on arrows where they do not overlap. The labels at the right show the text regardless."""
+    """Places message labels on the arrows of a space-time diagram where they do not overlap.
+
+    The labels at the right show the text regardless.
+    """
 
     def __init__(self, diagram: SpaceTime, layout: Layout) -> None:
         self.out: list[str] = []
@@ -376,7 +379,7 @@ def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 
 def _fault(event: Event, y: float, nodes: Sequence[str], layout: Layout) -> list[str]:
-    """Draw a fault as a horizontal line across the affected nodes, with a bar on each."""
+    """Draw an injected fault in a space-time diagram: a line across the affected nodes, with a bar on each."""
     xs = [layout.columns[node] for node in affected_nodes(event.data.get("arguments", {}), nodes)]
     if not xs:
         return []

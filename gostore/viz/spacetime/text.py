@@ -25,7 +25,7 @@ KEY_INSIDE: Final = "  I inside    ! inside while another node is"
 
 
 def text_diagram(diagram: SpaceTime) -> str:
-    """Render a diagram as text, with a column for each node and an arrow in each row where a message arrives."""
+    """Render a space-time diagram as text, with a column for each node and an arrow for each message that arrives."""
     columns = {node: CELL // 2 + CELL * index for index, node in enumerate(diagram.nodes)}
     width = CELL * len(columns)
     header = "".join(short(node, CELL - 1).center(CELL) for node in diagram.nodes)

@@ -1,4 +1,4 @@
-"""Builds the space-time diagram of a failed check: the facts that contradict each other, and their causes.
+"""Builds the space-time diagram of a failed check: the observations ("facts") that conflict, and their causes.
 
 A check names the facts that cannot all be correct: client operations, deliveries, or events of the run. The diagram has
 a row for each fact and ends with the last one. The check's message is used as the title and is never parsed.
@@ -30,8 +30,8 @@ def violation(
 ) -> SpaceTime:
     """Return the space-time diagram of the events that led to a failure, with ``sentence`` as its title.
 
-    ``about`` lists the facts that contradict each other. If it is empty, the diagram explains the last reply, delivery
-    or node failure up to ``time_s``. ``options`` are those of :func:`space_time`.
+    ``about`` lists the operations, deliveries or events that contradict each other. If it is empty, the diagram
+    explains the last reply, delivery or node failure up to ``time_s``. ``options`` are those of :func:`space_time`.
     """
     options = {"title": sentence, **options}
     if "since_s" in options or "until_s" in options:
@@ -45,7 +45,7 @@ def violation(
 
 
 def events_of(cluster: Any, about: Iterable[Any]) -> list[Event]:
-    """Return the journal events that record these facts, in order of time.
+    """Return the journal events that record these client operations, deliveries or events, in order of time.
 
     An operation is represented by its reply, or by its request if there was no reply.
     """
