@@ -14,15 +14,15 @@ from gostore.client.connection import Connection
 from gostore.client.transfer.batch_read import folder_of, read_together
 from gostore.client.transfer.batch_write import SmallFile, batch_small_files, directory_and_size
 from gostore.client.transfer.bounded_tasks import map_as_completed, map_in_order
-from gostore.client.transfer.chunk_read import ReadRange, owners_of, pieces, read_parts
 from gostore.client.transfer.consistent_read import check_same, read_verified
 from gostore.client.transfer.local_files import attributes
+from gostore.client.transfer.range_reads import ReadRange, owners_of, pieces, read_parts
 from gostore.client.transfer.upload import FileWriter, Header, stored_path, write_options
 from gostore.client.transfer.upload_sources import Content, open_source
 from gostore.client.tree import copy as trees
 from gostore.client.tree import sync
+from gostore.client.tree.batch_mkdir import mkdir_in_batches, request_mkdir_once
 from gostore.client.tree.listing import list_tree
-from gostore.client.tree.mkdirs import mkdir_in_batches, request_mkdir_once
 from gostore.core.errors import (
     BadRequest,
     Conflict,

@@ -33,8 +33,8 @@ from gostore.client.transfer.local_files import (
     temporarily_writable,
 )
 from gostore.client.transfer.upload import write_options
+from gostore.client.tree.batch_mkdir import mkdir_in_batches
 from gostore.client.tree.listing import ListedEntry, list_tree
-from gostore.client.tree.mkdirs import mkdir_in_batches
 from gostore.client.tree.name_collisions import find_unstorable_names
 from gostore.core import file_name_encoding
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge

@@ -36,7 +36,7 @@ from gostore.env import Env
 from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.router import RETRIED, Router
-from gostore.services.db.scan_pages import merge_pages, rows_per_shard
+from gostore.services.db.scan_merge import merge_pages, rows_per_shard
 from gostore.services.db.shard import unwrap_outcome
 
 T = TypeVar("T")

@@ -40,11 +40,11 @@ from gostore.env import Env
 from gostore.services.fs import path as paths
 from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.rest import monitoring
-from gostore.services.fs.rest.bodies import PIECE_BYTES
 from gostore.services.fs.rest.connection_limits import REQUESTS_MAX, BoundedServer
 from gostore.services.fs.rest.openapi import DOCUMENT
 from gostore.services.fs.rest.problems import BEGUN, SHARED, HttpStatusError, problem
 from gostore.services.fs.rest.reading import ReadHandler
+from gostore.services.fs.rest.request_bodies import PIECE_BYTES
 from gostore.services.fs.rest.writing import WriteHandler
 
 LINGER_S: Final = 1.0

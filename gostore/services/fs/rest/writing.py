@@ -21,9 +21,9 @@ from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.header import Header, check
 from gostore.services.fs.ops.write_path import WritePosition, Writer
 from gostore.services.fs.rest import query
-from gostore.services.fs.rest.bodies import Body
 from gostore.services.fs.rest.conditional_requests import write_condition
 from gostore.services.fs.rest.connection_limits import BoundedServer
+from gostore.services.fs.rest.request_bodies import Body
 
 PARTS: Final = ("data", "head", "directory", "flush")
 HEAD_SIZE_BYTES_MAX: Final = 64 * 1024

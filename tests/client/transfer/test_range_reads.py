@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client.transfer.chunk_read import LOOKED_UP, pieces
+from gostore.client.transfer.range_reads import LOOKED_UP, pieces
 from gostore.core.errors import BadRequest, Conflict
 from gostore.testbed import Testbed
 
@@ -105,7 +105,7 @@ def test_a_node_checks_what_it_is_asked_for(cluster: Testbed) -> None:
 
 
 def test_pieces_are_asked_of_nodes_that_hold_them(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gostore.client.transfer.chunk_read.OWNERS_FROM_BYTES", MIB)
+    monkeypatch.setattr("gostore.client.transfer.range_reads.OWNERS_FROM_BYTES", MIB)
     connection, found = cluster.fs._connection(), list[tuple[Any, Any]]()
     call = connection.call
 

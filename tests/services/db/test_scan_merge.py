@@ -9,7 +9,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import Write
 from gostore.core.values import unpack
 from gostore.services.db import database
-from gostore.services.db.scan_pages import rows_per_shard
+from gostore.services.db.scan_merge import rows_per_shard
 from gostore.services.db.shard import Shard
 
 from .bed import begin, play
