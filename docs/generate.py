@@ -174,7 +174,8 @@ def commands() -> str:
         "",
         "With `--json`, the last line of a command is one JSON object with its figures; only `completion` and `fs cat`",
         "lack this option. The exit status is 0 on success, 1 when a command failed or found a violation, and 2 for",
-        "wrong arguments.",
+        "wrong arguments. The commands that check a property (`check`, `explore`, `sim` and `test`) exit with 3 if the",
+        "result is inconclusive, and add `outcome`, `reason` and `checked` to their JSON object.",
     ]
     for name, command in _commands(command_line, "gostore"):
         lines += ["", f"## `{name}`", "", _text(command.help or "")]
