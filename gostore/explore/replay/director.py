@@ -161,6 +161,8 @@ class Director:
         budget = budget_of(token.steps)
         self.began: list[float] = []
         """The virtual time at which each step began."""
+        if token.kind in ("waits", "always", "failed") and found.observed.conflicts_last is None:
+            found.observed.conflicts_last = False  # the search has tolerated any conflict of deliveries on this path
         # Do a dry run first: only running the steps reveals which variables belong to a node's state.
         found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
         self._walk = Walk(found.rules(token.network, budget, token.answers))

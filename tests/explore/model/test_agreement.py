@@ -181,3 +181,31 @@ def test_a_broadcast_is_not_judged_after_a_loss(ask, reason):
         result = gs.explore(Broadcast, 2, ask=ask, check="agreement", start=cluster)
     assert result.outcome == "inconclusive"
     assert reason in result.reason
+
+
+class MissesOneValue:
+    """Early conflicts disappear, but n2 never gets the 0 of n1, so that the last conflict ends as a lag."""
+
+    def on_start(self):
+        self.decided = set()
+        if self.me.name == "n2":
+            self.me.send("n1", 0)
+
+    def on_request(self, request):
+        if request.kind == "first":
+            self.on_message("client", 1)
+        self.me.send("n2", 1 if request.kind == "first" else 2)
+        return True
+
+    def on_message(self, sender, value):
+        if value not in self.decided:
+            self.decided.add(value)
+            self.me.deliver(value)
+        if value == 2 and sender == "n1":
+            self.me.send("n1", 2)
+
+
+def test_a_replay_passes_a_conflict_that_the_search_has_tolerated():
+    found = gs.explore(MissesOneValue, 2, ask={"n1": ["first", "second"]}, check="agreement")
+    assert found.counterexample.kind == "waits"
+    assert gs.replay(found.token, MissesOneValue).outcome == "violated"
