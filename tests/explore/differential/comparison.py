@@ -200,6 +200,8 @@ class Comparison:
             return
         require(is_deadlock or check == "agreement", "false alarm", result)
         budgets = [(0, 0, 0), (1, 0, 0)]
+        if check == "agreement":  # timers beyond the budget may deliver more, and still leave the difference
+            budgets += [(0, 0, 3), (1, 0, 3)]
         if any(map(properties.has_conflict, self.states)):  # it counts after a crash too, and may end beyond the budget
             budgets += [(duplicates, self.table.crashes, more) for more in (0, 3) for duplicates in (0, 1)]
         require(any(self.is_stuck(*budget)[0] for budget in budgets), "false alarm", result)
