@@ -32,7 +32,7 @@ from gostore.check.history import History
 from gostore.check.initial_value import MODELS_OWN
 from gostore.check.linearizability.search import STEPS_MAX, Budget
 from gostore.check.models import show_value
-from gostore.check.txn.cycles import Edge, components, edges_of, shortest_path
+from gostore.check.txn.cycles import Edge, components, edges_of, nonadjacent_cycle, shortest_path
 from gostore.check.txn.dependency_graph import Dependencies, dependencies
 from gostore.check.txn.transactions import Transaction, transactions_of
 
@@ -186,7 +186,8 @@ def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STE
     """Return the shortest cycle found for each type of anomaly in each strongly connected component of the graph.
 
     ``more`` names additional kinds of edges, which the cycles should include (real-time edges). ``steps_max`` only
-    bounds the search for short cycles; if a cycle exists, one is always found.
+    bounds the search for short cycles; if a cycle exists, one is always found. Without ``more``, the same holds for
+    the cycles that snapshot isolation forbids, so a shorter write skew cannot hide them.
     """
     all_cycles: list[list[Edge]] = []
     for sought in _SOUGHT:
@@ -194,8 +195,12 @@ def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STE
         for inside in components(found.graph, (*sought.kinds, *more) if sought.closed else (*ALL_KINDS, *more)):
             all_cycles += filter(None, [_shortest(found, inside, sought, more, budget)])
     explained = frozenset(edge.source for cycle in all_cycles for edge in cycle)
+    forbidden = frozenset(cycle[0].source for cycle in all_cycles if not _has_adjacent_anti_dependencies(cycle))
     for inside in components(found.graph, (*ALL_KINDS, *more)):
-        if explained.isdisjoint(inside):
+        is_open = not more and forbidden.isdisjoint(inside)
+        if is_open and (hidden := nonadjacent_cycle(found.graph, inside, ALL_KINDS, "rw")):
+            all_cycles.append(hidden)
+        elif explained.isdisjoint(inside):
             # The component has more edges than were tried, or only cycles without an edge in ``more``. Any cycle proves
             # a violation.
             first = next(edge for kind in ALL_KINDS for edge in edges_of(found.graph, inside, kind))
@@ -223,13 +228,17 @@ def _shortest(
     return best
 
 
+def _has_adjacent_anti_dependencies(cycle: list[Edge]) -> bool:
+    return any(a.kind == b.kind == "rw" for a, b in pairwise([*cycle, cycle[0]]))
+
+
 def _anomaly(graph: Dependencies, cycle: list[Edge]) -> Anomaly:
     kinds = [edge.kind for edge in cycle]
     name = ("G1c" if "wr" in kinds else "G0", "G-single", "G2")[min(kinds.count("rw"), 2)]
     if "rt" in kinds:
         name += "-realtime"
     lines = [_words(graph.names, edge) for edge in cycle]
-    apart = kinds.count("rw") > 1 and not any(a == b == "rw" for a, b in pairwise([*kinds, kinds[0]]))
+    apart = kinds.count("rw") > 1 and not _has_adjacent_anti_dependencies(cycle)
     return Anomaly(
         name,
         tuple(graph.names[edge.source] for edge in cycle),

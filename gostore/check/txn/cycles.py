@@ -110,3 +110,40 @@ def shortest_path(
                         parents[after] = (state, edges[kind])
                         queue.append(after)
     return None
+
+
+def nonadjacent_cycle(graph: Graph, inside: Set[int], kinds: Sequence[str], apart: str) -> list[Edge] | None:
+    """Return a cycle within ``inside`` in which no two edges of kind ``apart`` are adjacent, or None if there is none.
+
+    The search takes linear time. It doubles each node ``n``: edges of kind ``apart`` lead to ``2n + 1``, which no such
+    edge leaves, and the other edges of ``kinds`` lead to ``2n``. Any cycle of that graph then has the property.
+    """
+    doubled: dict[int, dict[int, dict[str, Edge]]] = {}
+    for node in sorted(inside):
+        for target, edges in graph.get(node, {}).items():
+            kind = next((kind for kind in kinds if kind in edges and kind != apart), apart)
+            if target in inside and kind in edges:
+                for source in (2 * node,) if kind == apart else (2 * node, 2 * node + 1):
+                    doubled.setdefault(source, {})[2 * target + (kind == apart)] = {kind: edges[kind]}
+    for component in components(doubled, kinds):
+        start = min(component)
+        second, edges = next(item for item in doubled[start].items() if item[0] in component)
+        return _simple_cycle([*edges.values(), *(shortest_path(doubled, component, second, start, kinds) or ())], apart)
+    return None
+
+
+def _simple_cycle(walk: list[Edge], apart: str) -> list[Edge]:
+    """Return a cycle that visits no node twice, from a closed walk. Neither has adjacent edges of kind ``apart``."""
+    path: list[Edge] = []
+    position: dict[int, int] = {}
+    for edge in walk:
+        position[edge.source] = len(path)
+        path.append(edge)
+        if (first := position.get(edge.target)) is not None:
+            if not path[first].kind == edge.kind == apart:
+                return path[first:]
+            # The loop begins and ends with that kind, so the edges before and after it are of other kinds.
+            for removed in path[first:]:
+                del position[removed.source]
+            del path[first:]
+    raise AssertionError("a closed walk without adjacent edges of a kind contains such a cycle")

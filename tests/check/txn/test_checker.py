@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from itertools import permutations
+from itertools import pairwise, permutations
+from random import Random
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from gostore.check import History, Outcome, Transaction, check_serializable
+from gostore.check.txn.cycles import Edge, nonadjacent_cycle
 from gostore.check.txn.transactions import Access, transactions_of
 from gostore.core.errors import BadRequest
 
@@ -311,3 +313,28 @@ def serializable(transactions: list[Transaction], *, strict: bool) -> bool:
 def test_agrees_with_brute_force(strict: bool, transactions: list[Transaction]) -> None:
     result = check_serializable(transactions, strict=strict)
     assert result.fine == serializable(transactions, strict=strict), result.text()
+
+
+# cycles that snapshot isolation forbids
+
+
+def test_a_write_skew_does_not_hide_a_long_fork() -> None:
+    """All five are in one component, whose shortest G2 cycle is the write skew of A and E."""
+    skew = [txn("A", {"p": 0}, {"x": 1, "q": 1}), txn("E", {"q": 0}, {"p": 1})]
+    fork = [txn("B", writes={"y": 1}), txn("C", {"x": 1, "y": 0}), txn("D", {"x": 0, "y": 1})]
+    found = [(a.name, sorted(a.transactions), a.breaks) for a in check_serializable([*skew, *fork]).anomalies]
+    assert found == [("G2", ["A", "E"], "repeatable read (PL-2.99)"), ("G2", [*"ABCD"], "snapshot isolation")]
+
+
+def test_a_cycle_without_adjacent_anti_dependencies_is_found_whenever_one_exists() -> None:
+    def is_forbidden(kinds: list[str]) -> bool:
+        return all((kinds[i - 1], kind) != ("rw", "rw") for i, kind in enumerate(kinds))
+
+    rng, nodes = Random(1), range(5)
+    for _ in range(500):
+        kind_of = {pair: rng.choice(["wr", "rw", "rw"]) for pair in permutations(nodes, 2) if rng.random() < 0.4}
+        graph = {a: {b: {k: Edge(a, b, k)} for (source, b), k in kind_of.items() if source == a} for a in nodes}
+        rings = (list(pairwise([*ring, ring[0]])) for size in range(2, 6) for ring in permutations(nodes, size))
+        expected = [ring for ring in rings if set(ring) <= set(kind_of) and is_forbidden([kind_of[p] for p in ring])]
+        cycle = nonadjacent_cycle(graph, set(nodes), ("wr", "rw"), "rw")
+        assert [(edge.source, edge.target) for edge in cycle] in expected if cycle else not expected
