@@ -56,7 +56,7 @@ def _play_randomly(game: Game, seed: int, length: int) -> list[Position]:
 
 def count_situations(game: Game) -> Facts:
     """Count the situations, such as lost messages and restarts, on the path to the game's current position."""
-    facts = Facts().read(GameJournal(game).events)
+    facts = Facts.for_specification(game.found.spec).read(GameJournal(game).events)
     for position in game.path():
         facts.saves |= any(outcome.cuts for outcome in position.outcomes)
         facts.found[UNSAVED] += bool(position.step and position.step.cut and not position.outcomes[0].withheld)

@@ -139,10 +139,11 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
     :class:`~gostore.check.specification.Specification`, or a model or invariant as for :func:`gostore.check`.
     """
     runs = list(clusters) if isinstance(clusters, Iterable) else [clusters]
+    spec = check if isinstance(check, Specification) else Specification(check=check)
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
     for run in runs:
-        facts = Facts().read(run.events)
+        facts = Facts.for_specification(spec).read(run.events)
         facts.found[UNSAVED] += getattr(run, "unsaved", 0)
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(run.channels))
@@ -150,7 +151,6 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
     if not hasattr(runs[0], "programs"):  # its nodes ran as real processes
         return report
     try:
-        spec = check if isinstance(check, Specification) else Specification(check=check)
         return replace(report, _config=setup_for(_scenario_of(runs[0], spec)))
     except GoStoreError as error:  # too many nodes for a game, or a class whose state cannot be copied
         return replace(report, _refusal=f"this run cannot be opened as a game: {error.message}")

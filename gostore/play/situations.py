@@ -12,6 +12,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
+from gostore.check.request_mapping import NAMES
+from gostore.check.specification import Specification
 from gostore.core.events import Event
 from gostore.viz.spacetime.labels import ENTER, LEAVE, grants_lock
 
@@ -49,6 +51,18 @@ class Facts:
     _under_way: dict[tuple[str, str], set[int]] = field(default_factory=dict)
     _arrived: set[tuple[str, int, int]] = field(default_factory=set)
     _latest: dict[tuple[str, str, int], int] = field(default_factory=dict)
+    _acquiring: frozenset[str] = ENTER
+    _releasing: frozenset[str] = LEAVE
+
+    @classmethod
+    def for_specification(cls, spec: Specification) -> Facts:
+        """Return empty counts that recognize the requests of a lock by the names that the check of ``spec`` accepts."""
+        usual = NAMES["lock"] if spec.check_name == "lock" else {name: name for name in ENTER | LEAVE}
+        kinds = {**usual, **(spec.kinds or {})}
+        return cls(
+            _acquiring=frozenset(name for name, kind in kinds.items() if kind in ENTER),
+            _releasing=frozenset(name for name, kind in kinds.items() if kind in LEAVE),
+        )
 
     def read(self, events: Iterable[Event]) -> Facts:
         for event in events:
@@ -57,7 +71,7 @@ class Facts:
                     self._ask(event)
                 case "reply":
                     self._waiting.pop(event.data["operation"], None)
-                    if grants_lock(event):
+                    if grants_lock(event, self._acquiring):
                         self._inside.add(event.node)
                 case "send":
                     number, to = event.data["message"], event.data["to"]
@@ -77,10 +91,10 @@ class Facts:
         self.asked = True
         name = event.data["name"]
         self.found[OVERLAP] += bool(self._waiting)
-        if name in ENTER:
+        if name in self._acquiring:
             self.locks = True
             self.found[INSIDE] += bool(self._inside - {event.node})
-        elif name in LEAVE:
+        elif name in self._releasing:
             self._inside.discard(event.node)
         self._waiting[event.data["operation"]] = event.node
 

@@ -101,3 +101,26 @@ def test_the_table_has_a_button_for_each(calm):
     assert "never" in table.still()
     with pytest.raises(BadRequest, match="its number from 1 to"):
         calm.make("nothing")
+
+
+class OpenDoor:
+    def __init__(self, me):
+        self.me = me
+
+    def on_request(self, request):
+        request.reply(True)
+
+    def on_message(self, sender, message):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("acquire", "release", "kinds"), [("grab", "drop", {"grab": "acquire", "drop": "release"}), ("take", "free", None)]
+)
+def test_the_requests_of_a_lock_are_known_by_the_names_that_the_check_accepts(acquire, release, kinds):
+    with gs.simulate(2, protocol=OpenDoor) as cluster:
+        for node, request in [("n1", acquire), ("n1", release), ("n2", acquire), ("n1", acquire)]:
+            cluster.ask_sync(node, request)
+        situations = gs.check(cluster, "lock", kinds=kinds).situations()
+    assert situations.counts[INSIDE] == 1
+    assert count_situations(situations.make(INSIDE).game).found[INSIDE]

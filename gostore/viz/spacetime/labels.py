@@ -21,10 +21,10 @@ LEAVE: Final = frozenset({"release", "leave", "unlock"})
 """Request names that release a lock. ``ENTER`` holds those that acquire one."""
 
 
-def grants_lock(event: Event) -> bool:
-    """Return whether an event is a reply that grants a lock to a client."""
+def grants_lock(event: Event, acquiring: frozenset[str] = ENTER) -> bool:
+    """Return whether an event is a reply that grants a lock to a client, for a request named in ``acquiring``."""
     data = event.data
-    return event.kind == "reply" and data["name"] in ENTER and data["ok"] and data["value"] != "False"
+    return event.kind == "reply" and data["name"] in acquiring and data["ok"] and data["value"] != "False"
 
 
 def describe_diagram_event(event: Event, send: Event | None = None) -> str:
