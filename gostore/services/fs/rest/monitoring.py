@@ -69,7 +69,8 @@ async def ready(env: Env, fs: FileSystem) -> web.Response:
         async with asyncio.timeout(READY_TIMEOUT_S):
             await fs.find("/")
     except (GoStoreError, TimeoutError) as error:
-        raise Unavailable(f"{env.name} cannot read the file system: {error or 'no answer'}") from None
+        reason = str(error) or f"no answer within {READY_TIMEOUT_S:g} s"
+        raise Unavailable(f"{env.name} cannot read the file system: {reason}") from None
     return web.json_response({"status": "ready", "node": env.name})
 
 
