@@ -3,6 +3,9 @@
 A register in a user's class may start as 0, "" or None. The history shows which: a value that was read before any write
 of it had begun must be the initial value. Only empty values (:data:`EMPTY`) are inferred in this way, because reading
 any other value that was never written is a bug in the system under test. All keys share the same initial value.
+
+A compare-and-set that failed, or whose outcome is unknown, shows no value but still depends on the initial one. Unless
+a read settles the question, the empty values that could explain such a call are tried too, as in the model checker.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from enum import Enum
 from typing import Any, Final, Protocol, runtime_checkable
 
 from gostore.check.history import Operation, Outcome
-from gostore.check.models import Call, FrozenValue, Model, freeze
+from gostore.check.models import Call, FrozenValue, Model, Register, freeze
 from gostore.core.errors import BadRequest
 
 EMPTY: Final[tuple[Any, ...]] = (None, 0, "", False, 0.0, [], {})
@@ -62,6 +65,7 @@ def initial_candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> lis
     if not isinstance(model, ValueReportingModel):
         return [(MODELS_OWN, model)]
     possible: dict[FrozenValue, None] = {}
+    compared: set[FrozenValue] = set()
     for operations in keys:
         calls = [(o, model.call(o)) for o in operations if o.outcome is not Outcome.FAIL]
         written: dict[FrozenValue, int] = {}
@@ -72,6 +76,8 @@ def initial_candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> lis
                 if operation.outcome is Outcome.OK and operation.returned is not None:
                     overwritten = min(overwritten, operation.returned)
         for operation, call in calls:
+            if isinstance(model, Register) and operation.invoked < overwritten:
+                compared.update(model.compares(call))
             for value in model.sees(call):
                 if value not in _EMPTY or operation.returned is None:
                     continue
@@ -79,6 +85,9 @@ def initial_candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> lis
                     possible[value] = None
                 elif operation.invoked < overwritten:
                     return [_beginning(model, value)]
+    possible |= dict.fromkeys(value for value in _EMPTY if value in compared)
+    if model.initial in compared:  # The values that no call expects all behave alike, so one of them is enough.
+        possible |= dict.fromkeys([value for value in _EMPTY if value not in compared][:1])
     return [(MODELS_OWN, model), *(_beginning(model, value) for value in possible if value != model.initial)]
 
 

@@ -193,6 +193,10 @@ class Register(BuiltinModel):
             return (call.argument[1],)
         return (call.result,) if call.kind == "read" and call.known else ()
 
+    def compares(self, call: Call) -> tuple[FrozenValue, ...]:
+        """Return the expected value of a compare-and-set that failed or may have, as a 1-tuple, or an empty tuple."""
+        return (call.argument[1],) if call.kind == "cas" and (call.reads or not call.known) else ()
+
     def writes(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the value that this call may write, as a 1-tuple, or an empty tuple for a read-only call."""
         return () if call.reads else (call.argument if call.kind == "write" else call.argument[2],)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
 
 import pytest
 
 import gostore as gs
+from gostore.check import History
+from gostore.check.initial_value import EMPTY
 from gostore.core.errors import BadRequest
 from tests.support.histories import requests
 
@@ -95,3 +98,34 @@ def test_other_objects_can_begin_with_something() -> None:
     for model, wrong in (("queue", 4), ("counter", "4")):
         with pytest.raises(BadRequest, match=f"a {model} begins with"):
             gs.check(requests(), model, initial=wrong)
+
+
+def register_history(*calls):
+    """Return a history of (kind, argument, result) in sequence. The result ``...`` stands for an unknown outcome."""
+    history = History("register")
+    for process, (kind, argument, result) in enumerate(calls):
+        operation = history.invoke(process, kind, None, argument)
+        if result is ...:
+            history.info(operation)
+        else:
+            history.ok(operation, result)
+    return history
+
+
+def test_a_failed_compare_and_set_rules_out_an_initial_value():
+    history = register_history(("cas", [None, 1], False))
+    assert "at first 0" in str(gs.check(history))
+    assert gs.check(history, initial=None).outcome == "violated"
+
+
+def test_a_compare_and_set_of_unknown_outcome_may_have_found_the_initial_value():
+    assert "at first 0" in str(gs.check(register_history(("cas", [0, 5], ...), ("read", None, 5))))
+
+
+def test_a_history_is_linearizable_if_it_is_so_with_some_empty_initial_value():
+    rng, values = Random(1), [None, 0, "", 1]
+    calls = [("read", None, value) for value in values] + [("write", value, None) for value in values]
+    calls += [("cas", [old, new], result) for old in values for new in (0, 1) for result in (True, False, ...)]
+    for _ in range(500):
+        history = register_history(*rng.choices(calls, k=3))
+        assert bool(gs.check(history)) == any(gs.check(history, initial=value) for value in EMPTY)
