@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.specification import Specification, accepts_specification
+from gostore.check.specification import accepts_specification
 from gostore.lazy import callable_package
 
 if TYPE_CHECKING:
@@ -77,13 +77,10 @@ def explore(
     """
     from gostore.explore.run import search
 
-    spec = protocol
-    if not isinstance(spec, Specification):
-        spec = Specification(
-            protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
-            initial=initial, kinds=kinds, always=always, peek=peek,
-        )  # fmt: skip
-    return search(spec, start=start, limit_s=limit_s, worlds_max=worlds_max)
+    return search(
+        protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
+        initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, worlds_max=worlds_max,
+    )  # fmt: skip
 
 
 callable_package(__name__, explore)

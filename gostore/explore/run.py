@@ -7,7 +7,7 @@ all other states, so two processes would mostly duplicate each other's work.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -77,8 +77,14 @@ SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
 
-def search(spec: Specification, *, start: Any, limit_s: float, worlds_max: int) -> Exploration:
-    """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments."""
+def search(
+    protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, worlds_max: int, **fields: Any
+) -> Exploration:
+    """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
+
+    ``protocol`` is a complete specification, or a class that forms one with ``nodes`` and ``fields``.
+    """
+    spec = protocol if isinstance(protocol, Specification) else Specification(protocol, nodes, **fields)
     limit_s, worlds_max = from_numpy_scalar(limit_s), from_numpy_scalar(worlds_max)
     if isinstance(limit_s, bool) or not isinstance(limit_s, int | float) or not limit_s > 0:
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")

@@ -30,11 +30,15 @@ LOOKS: Final = 40
 """The number of times that all nodes are polled in a run that checks an invariant and has no other requests."""
 
 
-def random_orders(simulate: Callable[[int], Any], spec: Specification, *, answers: bool = True) -> None:
+def random_orders(
+    simulate: Callable[[int], Any], spec: Specification | None = None, *, answers: bool = True, **fields: Any
+) -> None:
     """Run the requests with :data:`ORDERS` random message orders, and raise :class:`Wrong` on the first violation.
 
     ``simulate(seed)`` must return a new cluster. If ``answers`` is true, a request without a reply is a violation.
+    ``fields`` replace fields of the specification, such as ``ask`` and ``check``.
     """
+    spec = (spec or Specification()).replace(**fields)
     ask, check, always, peek, crashes = spec.ask, spec.check, spec.always, spec.peek, spec.crashes
     for seed in range(1, ORDERS + 1):
         rng = Random(seed)

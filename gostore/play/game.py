@@ -54,9 +54,9 @@ class Position:
     """The label of the option that led to this position."""
     wrong: str = ""
     kind: str = ""
+    children: list[int] = field(default_factory=list)
     after_loss: bool = False
     """Whether a message was dropped on the way here, so that a request may remain unanswered."""
-    children: list[int] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,41 @@
+"""Functions that now take a specification still accept the arguments of the last release."""
+
+from dataclasses import fields
+
+import pytest
+
+import gostore as gs
+from gostore.explore.run import search
+from gostore.lab.checks import Wrong
+from gostore.lab.random_orders import random_orders
+from gostore.play.game import Position
+
+ASK = {"n1": ["enter"], "n2": ["enter"]}
+
+
+class OpenDoor:
+    def __init__(self, me):
+        self.me = me
+
+    def on_request(self, request):
+        request.reply(True)
+
+    def on_message(self, sender, message):
+        pass
+
+
+def test_random_orders_takes_the_scenario_as_keywords():
+    with pytest.raises(Wrong):
+        random_orders(lambda seed: gs.simulate(2, protocol=OpenDoor, seed=seed), ask=ASK, check="lock")
+
+
+def test_search_takes_a_class_and_keywords():
+    result = search(
+        OpenDoor, 2, ask=ASK, check="lock", always=None, peek=None, timers=0, crashes=0, others=None, channels="lossy",
+        start=None, limit_s=60, worlds_max=1000,
+    )  # fmt: skip
+    assert (result.outcome, result.spec.names) == ("violated", ("n1", "n2"))
+
+
+def test_a_position_keeps_the_order_of_its_released_fields():
+    assert [field.name for field in fields(Position)][9:12] == ["wrong", "kind", "children"]
