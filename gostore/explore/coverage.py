@@ -130,6 +130,8 @@ class SearchCoverage:
         """Report nodes that differ in executions whose end, where agreement is judged, the search has not seen."""
         if not isinstance(self._monitor, AgreementMonitor):
             return ""
+        if len(self._observed.learners) == 1 < len(names := self._config.names):
+            return f"only {names[min(self._observed.learners)]} ever delivers, so no two nodes were compared"
         if crashes and (difference := self._monitor.open_difference(())):
             return f"at times {difference}, and whether it catches up is not evaluated after a power cut"
         if difference := self._monitor.open_difference(self._observed.quiescent):

@@ -76,7 +76,8 @@ class AgreementRules(Rules):
         observed = self._monitor.observed
         conflict = self._monitor.conflict(self.clients.fronts[world.clients].known)
         if conflict and observed.conflicts_last is None:
-            observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
+            with self.nodes.drawing_from(random.Random(0)):
+                observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
         if conflict and not observed.conflicts_last:
             raise AssumptionRevised
         return conflict

@@ -40,7 +40,8 @@ class FixedRandom(random.Random):
     """A ``random.Random`` that returns the same sequence in every callback, so that callbacks are deterministic.
 
     ``used`` records whether the protocol drew any random number other than a unique ID. ``place`` is the index of the
-    node whose callback is running, and ``names`` holds the counter for its next unique ID.
+    node whose callback is running, and ``names`` holds the counter for its next unique ID. While ``source`` is set,
+    the numbers come from that generator instead, and ``source_draws`` counts them.
     """
 
     STATE: Final = "answers"
@@ -51,6 +52,8 @@ class FixedRandom(random.Random):
         self.kind = kind
         self.place = place
         self.names = {"next": name}
+        self.source: random.Random | None = None
+        self.source_draws = 0
         self._drawn = 0
         super().__init__(0)
 
@@ -61,6 +64,9 @@ class FixedRandom(random.Random):
 
     def random(self) -> float:
         self.used = True
+        if self.source is not None:
+            self.source_draws += 1
+            return self.source.random()
         self._drawn = drawn = self._drawn + 1
         # Only the first draw is extreme, so that a loop that retries until it gets a different number terminates.
         if drawn == 1 and self.kind != "any":

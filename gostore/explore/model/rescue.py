@@ -3,7 +3,8 @@
 A *rescue* is a continuation that produces a reply. It delivers each message exactly once, has no crashes and no new
 requests, and may use any number of timers. Three attempts decide whether there is one:
 
-1. A long random run finds a rescue that needs many timer expiries.
+1. A long random run finds a rescue that needs many timer expiries. If the protocol draws random numbers, a second
+   run gives each callback new ones, as a simulation does; everywhere else, each callback draws the same.
 2. An exhaustive search in which timers expire only while no message is in flight. Periodic messages cannot pile up in
    it, so it ends for protocols with heartbeats. If it finds no rescue, there is an infinite execution in which every
    message arrives and every timer expires, and yet the request waits.
@@ -32,8 +33,11 @@ RUN_STEPS_MAX: Final = 10_000
 RETRY_STEPS_MAX: Final = 300
 """The length of the random run that looks for a retransmission. It only saves work, so it may miss one."""
 
+CHANCE_STEPS_MAX: Final = 2_000
+"""The length of the run with new random numbers. Callbacks that draw any are not memoized, so it is shorter."""
+
 REVISITS_MAX: Final = 32
-"""The random run ends when this many successive steps have reached no new state."""
+"""A random run ends when this many successive steps have reached no new state and drawn no new random number."""
 
 TIMER_CHANCE: Final = 1 / 16
 """The probability that the random run lets a timer expire although messages are in flight."""
@@ -93,6 +97,9 @@ class RescueSearch:
             return False
         try:
             self._run(first, RUN_STEPS_MAX)
+            if self._nodes.answers.used:
+                with self._nodes.drawing_from(self._rng):
+                    self._run(first, CHANCE_STEPS_MAX)
             if self._search(first):
                 return True
         except _Rescued:
@@ -124,12 +131,13 @@ class RescueSearch:
                 moves = self._timers(situation, only_soonest=True) or moves
             if not moves or revisits == REVISITS_MAX:
                 return
+            draws = self._nodes.answers.source_draws
             try:
                 situation = self._after(situation, rng.choice(moves))
             except _Rescued:
                 self._rescued |= visited
                 raise
-            revisits = revisits + 1 if situation in visited else 0
+            revisits = revisits + 1 if situation in visited and draws == self._nodes.answers.source_draws else 0
             visited.add(situation)
 
     def _search(self, first: _Situation) -> bool:

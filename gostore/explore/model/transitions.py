@@ -13,7 +13,9 @@ crash points: before the value reaches the disk, and after that but before the a
 
 from __future__ import annotations
 
+import random
 from collections.abc import Hashable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -206,8 +208,23 @@ class NodeTransitions:
         """
         outcome = self._known.get((state, event))
         if outcome is None:
-            outcome = self._known[state, event] = self._run(state, event)
+            draws = self.answers.source_draws
+            outcome = self._run(state, event)
+            if self.answers.source_draws == draws:
+                self._known[state, event] = outcome
         return outcome
+
+    @contextmanager
+    def drawing_from(self, source: random.Random) -> Iterator[None]:
+        """Let callbacks draw new random numbers each time. The memoized transitions are neither used nor extended.
+
+        With the fixed sequence, a node that gossips to a random peer would choose the same peer for ever.
+        """
+        known, self._known, self.answers.source = self._known, {}, source
+        try:
+            yield
+        finally:
+            self._known, self.answers.source = known, None
 
     def down(self, node: int, machine: SimNode) -> int:
         """Return the state number for a simulated node that is down, based on the contents of its disk."""

@@ -41,6 +41,8 @@ def is_vacuous(explorer: ReferenceExplorer, states: Sequence[State]) -> bool:
     table = explorer.table
     if table.check == "register":
         return any(request[0] not in explorer.answered for requests in table.ask.values() for request in requests)
+    if table.check == "agreement":  # it compares two nodes
+        return len(learners_in(states)) < min(2, table.nodes)
     if table.check is not None:
         return not any(state.delivered for state in states)
     return not explorer.answered if table.ask else len(states) == 1
